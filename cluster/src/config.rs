@@ -20,7 +20,7 @@ pub struct ClusterConfig {
     pub http_address: String,
     /// Peer addresses of all initial members, including this node. If empty, the cluster has a single node.
     ///
-    /// Used only while the data directory doesn't belong to a cluster.
+    /// Once the data directory belongs to a cluster, the list locates members that have moved.
     pub initial_peers: Vec<String>,
     /// Secret shared by all nodes of a cluster. Prevents unrelated nodes from being adopted at bootstrap.
     pub cluster_token: String,

@@ -59,6 +59,13 @@ pub(crate) enum IdentifyError {
     Incomplete { address: String },
 }
 
+impl IdentifyError {
+    /// Whether a node responded, but has another cluster token.
+    pub(crate) fn is_denied(&self) -> bool {
+        matches!(self, Self::Call(error) if error.status.code() == Code::PermissionDenied)
+    }
+}
+
 /// A failed request to the node at an address.
 #[derive(Debug)]
 pub(crate) struct CallError {

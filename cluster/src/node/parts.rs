@@ -10,6 +10,7 @@ use super::core::{Core, SharedCore};
 use super::credentials::Credentials;
 use super::departure::Exit;
 use super::handshake::HandshakeClient;
+use super::membership::announce::Announcer;
 use super::membership::change::{Members, MembershipState};
 use super::membership::check_is_voter;
 use super::membership::route::{HasMembers, MembershipRouter};
@@ -88,6 +89,14 @@ impl Parts {
 
     pub(crate) fn membership_router(self: &Arc<Self>) -> MembershipRouter {
         MembershipRouter(self.clone())
+    }
+
+    pub(super) fn announcer(self: &Arc<Self>) -> Announcer<'_> {
+        Announcer {
+            core: &self.core,
+            membership_router: self.membership_router(),
+            exit: &self.exit,
+        }
     }
 
     pub(super) fn shared_core(self: &Arc<Self>) -> SharedCore {

@@ -63,7 +63,8 @@ fn describe(unreachable: &[&Member], voters: usize) -> Option<String> {
         unreachable.iter().map(|member| format!("{} at {}", member.name, member.peer_address));
     Some(format!(
         "this node is waiting for a quorum, and these members are not responding: {}. Start them without \
-         waiting for this node to be ready",
+         waiting for this node to be ready. If their addresses have changed, list the new ones in \
+         PEAT_INITIAL_PEERS, PEAT_JOIN or PEAT_DISCOVER",
         named.collect::<Vec<_>>().join(", ")
     ))
 }

@@ -61,6 +61,7 @@ pub(crate) fn local_status(core: &Core) -> NodeStatus {
 pub(crate) async fn members(core: &Core, timeout: Duration) -> Vec<NodeStatus> {
     let membership = core.membership();
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
+    let voters = &voters;
     let queries = membership.nodes().map(|(node_id, member)| async move {
         if *node_id == core.identity.node_id() {
             let mut own = proto::StatusResponse::default();
@@ -70,7 +71,7 @@ pub(crate) async fn members(core: &Core, timeout: Duration) -> Vec<NodeStatus> {
         let peer = core.peers.peer(*node_id, &member.peer_address);
         let response = tokio::time::timeout(timeout, query(&peer)).await;
         let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")));
-        status(*node_id, member, response)
+        status(*node_id, member, voters, response)
     });
     let (mut nodes, reports): (Vec<_>, Vec<_>) = join_all(queries).await.into_iter().unzip();
     let leader = nodes.iter().position(|node| node.role == Role::Leader);
@@ -135,12 +136,13 @@ pub(super) async fn query(peer: &Peer) -> Result<proto::StatusResponse, Status> 
 fn status(
     node_id: u64,
     member: &Member,
+    voters: &BTreeSet<u64>,
     response: Result<proto::StatusResponse, Status>,
 ) -> (NodeStatus, Vec<proto::Replication>) {
     let reachable = response.is_ok();
     let versions =
         response.as_ref().ok().and_then(|response| response.versions).map(versions_from_wire);
-    let problem = response.as_ref().err().map(|status| problem(node_id, member, status));
+    let problem = response.as_ref().err().map(|status| problem(node_id, member, voters, status));
     let response = response.unwrap_or_default();
     let status = NodeStatus {
         node_id: NodeId(node_id),
@@ -170,8 +172,13 @@ fn status(
 }
 
 /// Explains why a member didn't respond, or responded as a different node, and what to do.
-fn problem(node_id: u64, member: &Member, status: &Status) -> String {
+fn problem(node_id: u64, member: &Member, voters: &BTreeSet<u64>, status: &Status) -> String {
     match admission::reached_node(status) {
+        Some(reached) if voters.contains(&reached) => format!(
+            "voter {reached:016x} now has its address {}. Start it at another address; if it is permanently \
+             lost, run: peat-gateway cluster remove {node_id:016x}",
+            member.peer_address
+        ),
         Some(reached) => format!(
             "node {reached:016x} responds at its address {}: its disk was lost or replaced. Once that \
              node has caught up, run: peat-gateway cluster promote {reached:016x} --replaces {node_id:016x}",

@@ -9,7 +9,8 @@ use tokio_util::sync::CancellationToken;
 use super::bootstrap::{self, BootstrapMode};
 use super::core::disk::DiskConfirmation;
 use super::early_election::{self, LostLeaders};
-use super::membership::announce::{self, Announcer};
+use super::membership::announce;
+use super::membership::locate::Locator;
 use super::membership::route::HasMembers;
 use super::membership::{self, reconcile};
 use super::monitor::disk_confirmation::{self, Confirmation};
@@ -43,18 +44,35 @@ impl Tasks<'_> {
     }
 
     /// Starts the tasks that confirm this node's disk and persist the other nodes' votes and acks. A node that
-    /// isn't in a cluster has sent no votes or acks, so it needs no confirmation.
+    /// isn't in a cluster has sent no votes or acks, so it needs no confirmation. Also starts the search for moved
+    /// members, whose check for copies comes first.
     pub(super) fn confirm_disk(&self, file: PeerAcksFile, is_copy: bool, initialized: bool) {
         let parts = self.parts;
         self.spawn(|parts, shutdown| async move {
             disk_confirmation::write(&parts.core.disk, &parts.peer_acks, file, shutdown).await;
+        });
+        self.spawn(|parts, shutdown| async move {
+            let locator = Locator {
+                core: &parts.core,
+                state: &parts.membership,
+                handshakes: &parts.handshakes,
+                certificates: parts.credentials.certificates.as_deref(),
+                announcer: parts.announcer(),
+                initial_peers: parts.other_initial_members.as_deref().unwrap_or_default(),
+                is_copy,
+            };
+            shutdown.run_until_cancelled(locator.run()).await;
         });
         if initialized {
             self.spawn(|parts, shutdown| async move {
                 let core = &parts.shared_core();
                 let confirmation =
                     Confirmation { core, readiness: &parts.readiness, exit: &parts.exit };
-                shutdown.run_until_cancelled(confirmation.run(is_copy)).await;
+                let confirming = async {
+                    parts.membership.search.wait_for_copy_check().await;
+                    confirmation.run(is_copy).await;
+                };
+                shutdown.run_until_cancelled(confirming).await;
             });
         } else {
             parts.core.disk.set(DiskConfirmation::Confirmed);
@@ -98,12 +116,10 @@ impl Tasks<'_> {
             reconcile::run(parts.members(), shutdown).await;
         });
         self.spawn(|parts, shutdown| async move {
-            let announcer = Announcer {
-                core: &parts.core,
-                membership_router: parts.membership_router(),
-                exit: &parts.exit,
-            };
-            announce::run(announcer, shutdown).await;
+            let copy_check = parts.membership.search.wait_for_copy_check();
+            if shutdown.run_until_cancelled(copy_check).await.is_some() {
+                announce::run(parts.announcer(), shutdown).await;
+            }
         });
     }
 

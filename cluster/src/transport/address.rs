@@ -56,7 +56,7 @@ impl PeerAddress {
     ///
     /// # Errors
     /// The name has never been resolved.
-    pub(super) async fn resolve(&self) -> io::Result<Vec<String>> {
+    pub(crate) async fn resolve(&self) -> io::Result<Vec<String>> {
         let is_resolved = self.text.parse::<SocketAddr>().is_ok();
         // Simulated sockets resolve their own names.
         #[cfg(test)]

@@ -20,6 +20,7 @@ pub(crate) mod listener;
 pub(crate) mod network;
 pub(crate) mod peer_acks;
 pub(crate) mod peers;
+pub(crate) mod routes;
 pub(crate) mod snapshot;
 pub(crate) mod snapshot_file;
 pub(crate) mod snapshot_io;

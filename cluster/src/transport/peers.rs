@@ -17,6 +17,7 @@ use tonic::{Code, Request, Status};
 
 use super::address::PeerAddress;
 use super::connection::{PeerStream, TcpStream, set_user_timeout};
+use super::routes::Routes;
 use super::tls::PeerCertificates;
 use super::{MESSAGE_BYTES_MAX, admission};
 use crate::identity::Identity;
@@ -48,6 +49,8 @@ pub(crate) enum Lane {
 }
 
 const LANES: usize = 4;
+/// The ID that stands for no node.
+const NO_NODE: u64 = 0;
 
 impl Lane {
     fn keepalive_timeout(self) -> Duration {
@@ -82,6 +85,7 @@ pub(crate) struct Peers {
     identity: Arc<Identity>,
     certificates: Option<Arc<PeerCertificates>>,
     known: Mutex<BTreeMap<u64, Arc<Peer>>>,
+    routes: Arc<Routes>,
     round_trip_ms: AtomicU64,
     is_silent: AtomicBool,
 }
@@ -95,6 +99,7 @@ impl Peers {
             identity,
             certificates,
             known: Mutex::default(),
+            routes: Arc::default(),
             round_trip_ms: AtomicU64::new(0),
             is_silent: AtomicBool::new(false),
         }
@@ -118,18 +123,24 @@ impl Peers {
         self.is_silent.store(is_silent, Ordering::Relaxed);
     }
 
-    /// Returns the channels to a node, creating new ones if its address has changed.
+    pub(crate) fn routes(&self) -> &Routes {
+        &self.routes
+    }
+
+    /// Returns the channels to a node, creating new ones if its recorded address has changed.
     pub(crate) fn peer(&self, node_id: u64, address: &str) -> Arc<Peer> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         match known.get(&node_id) {
-            Some(peer) if peer.address.as_str() == address => peer.clone(),
+            Some(peer) if peer.recorded.as_str() == address => peer.clone(),
             _ => {
                 let peer = Arc::new(Peer {
                     identity: self.identity.clone(),
                     certificates: self.certificates.clone(),
                     node_id,
-                    address: PeerAddress::new(address),
+                    recorded: PeerAddress::new(address),
+                    routes: self.routes.clone(),
                     channels: Default::default(),
+                    is_missing: AtomicBool::new(false),
                     foreign: admission::LogRateLimiter::default(),
                     snapshot_failures: admission::LogRateLimiter::default(),
                 });
@@ -150,6 +161,21 @@ impl Peers {
         channel(&PeerAddress::new(address), Lane::Requests, self.certificates.clone())
             .map(cluster_client)
     }
+
+    /// Returns the ID of the node at an address, if it belongs to this cluster. Needs no cluster token, because a
+    /// node names itself when it rejects a call that isn't addressed to it.
+    pub(crate) async fn node_at(&self, address: &str) -> Option<u64> {
+        let request =
+            admission::address(&self.identity, NO_NODE, proto::PromisedRequest {}).ok()?;
+        let status = self.unidentified_client(address).ok()?.promised(request).await.err()?;
+        admission::reached_node(&status)
+    }
+}
+
+/// A channel, and the address that it connects to.
+struct OpenChannel {
+    address: PeerAddress,
+    channel: Channel,
 }
 
 /// The channels to one node.
@@ -157,8 +183,11 @@ pub(crate) struct Peer {
     identity: Arc<Identity>,
     certificates: Option<Arc<PeerCertificates>>,
     node_id: u64,
-    address: PeerAddress,
-    channels: [Mutex<Option<Channel>>; LANES],
+    /// The node's address in the membership.
+    recorded: PeerAddress,
+    routes: Arc<Routes>,
+    channels: [Mutex<Option<OpenChannel>>; LANES],
+    is_missing: AtomicBool,
     foreign: admission::LogRateLimiter,
     snapshot_failures: admission::LogRateLimiter,
 }
@@ -166,6 +195,21 @@ pub(crate) struct Peer {
 impl Peer {
     pub(crate) fn node_id(&self) -> u64 {
         self.node_id
+    }
+
+    /// Whether the node failed to respond to the last periodic ping.
+    pub(crate) fn is_missing(&self) -> bool {
+        self.is_missing.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_missing(&self, is_missing: bool) {
+        self.is_missing.store(is_missing, Ordering::Relaxed);
+    }
+
+    /// Returns where calls go. openraft keeps a peer until the membership changes, so each call looks up the route.
+    fn address(&self) -> PeerAddress {
+        let found = self.routes.get(self.node_id, self.recorded.as_str());
+        found.unwrap_or_else(|| self.recorded.clone())
     }
 
     /// Logs a rate-limited warning, because openraft retries a snapshot without logging the cause.
@@ -184,7 +228,7 @@ impl Peer {
             let own = self.identity.cluster_id().map(hex::encode).unwrap_or_default();
             tracing::warn!(
                 node = format!("{:016x}", self.node_id),
-                address = self.address.as_str(),
+                address = self.address().as_str(),
                 cluster = theirs,
                 own,
                 "the node at this address belongs to another cluster and rejects this node's calls; if \
@@ -235,7 +279,7 @@ impl Peer {
     /// # Errors
     /// The connection or its TLS handshake failed.
     pub(crate) async fn check_reachable(&self) -> Result<(), Status> {
-        let connected = connect(&self.address, self.certificates.clone()).await;
+        let connected = connect(&self.address(), self.certificates.clone()).await;
         connected.map(drop).map_err(|error| Status::unavailable(error.to_string()))
     }
 
@@ -266,16 +310,20 @@ impl Peer {
     }
 
     fn channel(&self, lane: Lane) -> Result<Channel, Status> {
+        let address = self.address();
         let mut slot = lock(&self.channels[lane as usize]);
-        if let Some(open) = &*slot {
-            return Ok(open.clone());
+        if let Some(open) = &*slot
+            && open.address.as_str() == address.as_str()
+        {
+            return Ok(open.channel.clone());
         }
-        let new = channel(&self.address, lane, self.certificates.clone())?;
-        Ok(slot.insert(new).clone())
+        let channel = channel(&address, lane, self.certificates.clone())?;
+        *slot = Some(OpenChannel { address, channel: channel.clone() });
+        Ok(channel)
     }
 }
 
-fn lock(slot: &Mutex<Option<Channel>>) -> std::sync::MutexGuard<'_, Option<Channel>> {
+fn lock(slot: &Mutex<Option<OpenChannel>>) -> std::sync::MutexGuard<'_, Option<OpenChannel>> {
     slot.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -187,8 +187,8 @@ components! {
         /// `host:port` at which other nodes reach this node. A host name is resolved on every connection attempt.
         /// Defaults to `peer_bind`, which then must not be a wildcard address.
         peer_address: Option<String> = "", "PEAT_PEER_ADDRESS", "peer-address";
-        /// Peer addresses of all initial members, including this node. Must be the same on each of them. Ignored
-        /// once the data directory belongs to a cluster.
+        /// Peer addresses of all initial members, including this node. Must be the same on each of them. Once
+        /// the data directory belongs to a cluster, this list, `join` and `discover` locate members that have moved.
         initial_peers: Vec<String> = "", "PEAT_INITIAL_PEERS", "initial-peers";
         /// What a node with an empty data directory does. `auto` joins or creates a cluster according to `join`,
         /// `discover` or `initial_peers`, and creates a single-node cluster if none is set. `wait` waits for

@@ -9,13 +9,17 @@
 //!
 //! The leader doesn't rely on timing; it calls the member's known address. If a node responds there with the
 //! same ID and a different boot ID, a second process is running with a copy of the data directory.
+//!
+//! Without a leader, a node announces itself to each member in turn, which passes the address to [`super::locate`].
 
 use std::time::Duration;
 
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver;
+use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::outcome::code as state_code;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tonic::Status;
 
 use super::message;
 use super::request::{Announcement, ChangeResult, Operation, Request};
@@ -43,60 +47,87 @@ impl Announcer<'_> {
     async fn announce(&self, turn: usize) {
         let membership = self.core.membership();
         let own = self.core.node_id().0;
-        let others: Vec<_> = membership.nodes().filter(|(node, _)| **node != own).collect();
         let leader = self.core.leader().map(|leader| leader.0);
-        let request = Request {
+        let mut others: Vec<_> = membership.nodes().filter(|(node, _)| **node != own).collect();
+        let has_leader_contact = self.core.leader_age().is_some_and(|age| age < INTERVAL);
+        if leader == Some(own) {
+            self.announce_to_self(membership.get_node(&own)).await;
+            // A member that was down while the others moved needs their addresses to have its disk confirmed.
+            others.retain(|(node, _)| self.is_silent(**node));
+        } else if has_leader_contact && others.iter().any(|(node, _)| Some(**node) == leader) {
+            others.retain(|(node, _)| Some(**node) == leader);
+        }
+        if let Some((node, member)) = others.get(turn % others.len().max(1)) {
+            self.send(**node, &member.peer_address).await;
+        }
+    }
+
+    /// The leader's configured details change only with a restart.
+    async fn announce_to_self(&self, known: Option<&Member>) {
+        let is_recorded = known.is_some_and(|known| {
+            Member { learner_only: known.learner_only, ..self.core.member.clone() } == *known
+        });
+        if !is_recorded {
+            let deadline = Instant::now() + TIMEOUT;
+            let result = self.membership_router.change_locally(self.request(), deadline).await;
+            self.handle_result(self.core.node_id(), result).await;
+        }
+    }
+
+    /// Whether a member has stopped acknowledging this leader's heartbeats.
+    fn is_silent(&self, node: u64) -> bool {
+        let metrics = self.core.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let acked_at = metrics.heartbeat.as_ref().and_then(|acks| *acks.get(&node)?);
+        acked_at.is_none_or(|at| at.into_inner().elapsed() >= INTERVAL)
+    }
+
+    /// Announces this node to a member. Returns whether the response makes this node exit.
+    pub(super) async fn send(&self, node: u64, recorded: &str) -> bool {
+        let peer = self.core.peers.peer(node, recorded);
+        let send = async {
+            let mut client = peer.cluster()?;
+            let call = peer.request(message::to_wire(&self.request(), TIMEOUT))?;
+            client.change_membership(call).await
+        };
+        match tokio::time::timeout(TIMEOUT, send).await {
+            Ok(Ok(response)) => {
+                let result = message::result_from_wire(response.into_inner());
+                return self.handle_result(NodeId(node), result).await;
+            }
+            Ok(Err(status)) => {
+                if self.exit.handle_removal(self.core, &status).await {
+                    return true;
+                }
+                tracing::debug!(%status, "could not announce this node");
+            }
+            Err(_) => {}
+        }
+        false
+    }
+
+    fn request(&self) -> Request {
+        Request {
             operation: Operation::Announce(own_announcement(self.core)),
             actor: self.core.own_actor(),
             expected: None,
-        };
-        let known = membership.membership().get_node(&own);
-        let target = others.iter().find(|(node, _)| Some(**node) == leader);
-        let response = if leader == Some(own) {
-            // The leader announces to itself. Its configured details change only with a restart.
-            let same = known.is_some_and(|known| {
-                Member { learner_only: known.learner_only, ..self.core.member.clone() } == *known
-            });
-            if same {
-                return;
-            }
-            self.membership_router.change_locally(request, Instant::now() + TIMEOUT).await
-        } else {
-            let any = || others.get(turn % others.len().max(1));
-            let has_leader_contact = self.core.leader_age().is_some_and(|age| age < INTERVAL);
-            let Some((node, member)) = target.filter(|_| has_leader_contact).or_else(any) else {
-                return;
-            };
-            let peer = self.core.peers.peer(**node, &member.peer_address);
-            let send = async {
-                let mut client = peer.cluster()?;
-                let call = peer.request(message::to_wire(&request, TIMEOUT))?;
-                client.change_membership(call).await
-            };
-            match tokio::time::timeout(TIMEOUT, send).await {
-                Ok(Ok(response)) => message::result_from_wire(response.into_inner()),
-                Ok(Err(status)) => return self.rejected_by_member(&status).await,
-                Err(_) => return,
-            }
-        };
-        self.handle_result(response).await;
-    }
-
-    async fn rejected_by_member(&self, status: &Status) {
-        if !self.exit.handle_removal(self.core, status).await {
-            tracing::debug!(%status, "could not announce this node");
         }
     }
 
-    async fn handle_result(&self, response: ChangeResult) {
-        let ChangeResult::Refused(rejection) = response else { return };
+    /// Returns whether the result makes this node exit.
+    async fn handle_result(&self, from: NodeId, result: ChangeResult) -> bool {
+        let ChangeResult::Refused(rejection) = result else { return false };
+        // A member with an outdated membership must not stop a process that a leader has accepted.
+        let may_stop = self.core.leader() == Some(from) || self.core.leader_age().is_none();
         match rejection.code.as_str() {
             state_code::NODE_REMOVED => self.exit.leave(self.core).await,
-            code::DUPLICATE_NODE => {
-                self.exit.handle_duplicate(rejection.detail);
+            code::DUPLICATE_NODE if may_stop => self.exit.handle_duplicate(rejection.detail),
+            _ => {
+                tracing::warn!(member = %from, reason = rejection.detail, "a member rejected this node");
+                return false;
             }
-            _ => tracing::warn!(reason = rejection.detail, "the leader rejected this node"),
         }
+        true
     }
 }
 

@@ -15,6 +15,7 @@ use peat_gateway_state::{Actor, Command, Envelope, Outcome};
 use tokio::time::{Duration, Instant};
 
 use super::request::ChangeResult;
+use super::search_state::SearchState;
 use crate::error::ProposeError;
 use crate::membership::{MembershipChanged, MembershipConfig};
 use crate::node::core::Core;
@@ -79,6 +80,7 @@ pub(crate) struct MembershipState {
     pub(crate) retired: Arc<Retired>,
     /// The boot ID of each member's process that has passed this leader's duplicate check.
     pub(super) boots: Mutex<BTreeMap<u64, u64>>,
+    pub(crate) search: SearchState,
 }
 
 impl MembershipState {
@@ -88,6 +90,7 @@ impl MembershipState {
             changing: tokio::sync::Mutex::new(()),
             retired: Arc::default(),
             boots: Mutex::default(),
+            search: SearchState::default(),
         }
     }
 }

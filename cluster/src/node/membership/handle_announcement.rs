@@ -1,4 +1,4 @@
-//! The leader's handling of an announcement, which detects removed, copied and moved members.
+//! The handling of an announcement, which detects removed, copied and moved members.
 
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
@@ -73,20 +73,29 @@ impl Members<'_> {
         Ok(())
     }
 
-    /// Rejects a process that runs from a copy of the leader's data directory. Such a process considers
-    /// itself the leader, and so never announces itself to the real leader.
-    pub(super) async fn check_is_not_leaders_copy(
+    /// The part that any member does, leader or not: rejects a copy, and otherwise has the search verify an
+    /// address that is new to this node.
+    pub(super) async fn receive_announcement(
         &self,
         announcement: &Announcement,
     ) -> Result<(), ChangeResult> {
         let node = announcement.node_id;
-        if self.core.leader() != Some(NodeId(node)) {
+        let address = &announcement.member.peer_address;
+        let membership = self.core.membership();
+        let Some(known) = membership.get_node(&node) else {
+            // The node may have joined while this one was down, and then knows where the others are.
+            self.state.search.add_hint(node, address);
             return Ok(());
+        };
+        // A copy of the leader's data directory considers itself the leader, and so never announces itself to
+        // the real one.
+        if *address != known.peer_address || self.core.leader() == Some(NodeId(node)) {
+            self.check_no_duplicate(announcement, known).await?;
         }
-        match self.core.membership().membership().get_node(&node) {
-            Some(known) => self.check_no_duplicate(announcement, known).await,
-            None => Ok(()),
+        if *address != self.core.peers.routes().address_of(node, &known.peer_address) {
+            self.state.search.add_hint(node, address);
         }
+        Ok(())
     }
 
     /// Rejects a process if another one with the same ID is running at the member's known address.

@@ -13,17 +13,20 @@
 //!   changes.
 //! * [`watch`]: caches addresses and removed IDs. [`message`]: the wire encoding of requests.
 //! * [`request`]: request and response types. [`route`]: forwarding to the leader.
-//! * [`handle_announcement`]: the leader's side of an announcement. [`validation`]: why a node is not admitted.
+//! * [`locate`]: finds moved members without a leader. [`search_state`]: what it shares with other tasks.
+//! * [`handle_announcement`]: the receiver's side of an announcement. [`validation`]: why a node is not admitted.
 
 pub(super) mod announce;
 pub(super) mod change;
 mod handle_announcement;
+pub(super) mod locate;
 pub(super) mod message;
 mod plan;
 mod quorum;
 pub(super) mod reconcile;
 pub(crate) mod request;
 pub(super) mod route;
+mod search_state;
 #[cfg(test)]
 mod tests;
 mod validation;

@@ -96,7 +96,7 @@ impl MembershipRouter {
             if announcement.node_id != from {
                 return Err("a node may only announce itself".to_owned());
             }
-            if let Err(rejected) = self.0.members().check_is_not_leaders_copy(announcement).await {
+            if let Err(rejected) = self.0.members().receive_announcement(announcement).await {
                 return Ok(message::result_to_wire(rejected));
             }
         }

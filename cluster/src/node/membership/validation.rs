@@ -99,13 +99,13 @@ pub(super) fn check_cluster(
 
 /// Returns the rejection for a second process with the same ID.
 pub(super) fn duplicate(node: u64, address: &str) -> ChangeResult {
-    rejected(
-        RejectionKind::Conflict,
-        code::DUPLICATE_NODE,
-        format!(
-            "node {} is already running at {address}: this data directory is a copy. Stop this process, \
-             move its data directory aside, and join it as a new node: peat-gateway cluster join",
-            NodeId(node)
-        ),
+    rejected(RejectionKind::Conflict, code::DUPLICATE_NODE, describe_duplicate(node, address))
+}
+
+pub(super) fn describe_duplicate(node: u64, address: &str) -> String {
+    format!(
+        "node {} is already running at {address}: this data directory is a copy. Stop this process, \
+         move its data directory aside, and join it as a new node: peat-gateway cluster join",
+        NodeId(node)
     )
 }

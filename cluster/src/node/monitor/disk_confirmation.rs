@@ -87,10 +87,17 @@ struct OtherMembers {
 impl Confirmation<'_> {
     /// Polls the members until the disk is confirmed, and periodically after that.
     pub(crate) async fn run(&self, is_copy: bool) {
-        let started = Instant::now();
+        let mut started = Instant::now();
+        let mut last_addresses = Vec::new();
         let mut confirmed_by = BTreeSet::new();
         loop {
             let OtherMembers { others, quorum } = self.other_members();
+            // While moved members are being found, one that hasn't responded yet may be the next.
+            let addresses = self.addresses_of(&others);
+            if addresses != last_addresses {
+                last_addresses = addresses;
+                started = Instant::now();
+            }
             let pending: Vec<_> =
                 others.iter().filter(|(node, _)| !confirmed_by.contains(node)).collect();
             if self.query_all(&pending, &mut confirmed_by).await.is_err() {
@@ -125,6 +132,14 @@ impl Confirmation<'_> {
                 return;
             }
         }
+    }
+
+    fn addresses_of(&self, members: &[(u64, Member)]) -> Vec<String> {
+        let routes = self.core.peers.routes();
+        members
+            .iter()
+            .map(|(node, member)| routes.address_of(*node, &member.peer_address))
+            .collect()
     }
 
     fn other_members(&self) -> OtherMembers {

@@ -124,7 +124,9 @@ pub(crate) async fn check_leader(core: &Core) {
 async fn ping(core: &Core, node: u64, address: &str, lane: Lane) -> Result<(), String> {
     let peer = core.peers.peer(node, address);
     let limit = PING_TIMEOUT.max(core.timing.election_timeout_max) + 4 * core.peers.round_trip();
-    match timeout(limit, peer.ping(lane)).await {
+    let response = timeout(limit, peer.ping(lane)).await;
+    peer.set_missing(!matches!(response, Ok(Ok(()))));
+    match response {
         Ok(result) => result.map_err(|status| {
             std::error::Error::source(&status).map_or_else(|| status.message().to_owned(), chain)
         }),

@@ -15,6 +15,7 @@ use crate::node::monitor::{clock, consistency};
 use crate::node::parts::Parts;
 use crate::node::write::streams::ProposalStreams;
 use crate::node::{raise, status};
+use crate::raft::Member;
 use crate::transport::admission::{Admission, out_of_service};
 use crate::transport::peer_acks::ack_to_stored;
 use crate::transport::token::{TokenKey, proves};
@@ -53,7 +54,12 @@ impl Cluster for ClusterService {
                 .core
                 .membership()
                 .nodes()
-                .map(|(node_id, member)| member_to_stored(*node_id, member))
+                .map(|(node_id, member)| {
+                    // Members that have moved learn of each other through a member that knows both.
+                    let routes = self.parts.core.peers.routes();
+                    let peer_address = routes.address_of(*node_id, &member.peer_address);
+                    member_to_stored(*node_id, &Member { peer_address, ..member.clone() })
+                })
                 .collect(),
             boot_id: self.parts.core.boot_id,
         }))

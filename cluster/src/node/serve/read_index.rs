@@ -71,6 +71,10 @@ where
             // A corrupt node's vote must not confirm a read.
             return Err(out_of_service(&reason));
         }
+        if !parts.core.disk.is_confirmed() {
+            // Nor must the vote on a disk that may be an old copy.
+            return Err(Status::unavailable("this node's disk is not confirmed yet"));
+        }
         let vote = parts.core.store.latest_vote();
         Ok(proto::ConfirmAnswer { number, vote: vote.as_ref().map(vote_to_stored) })
     }))
