@@ -41,6 +41,7 @@ pub mod bugs;
 mod compat;
 pub mod config;
 pub mod error;
+mod evidence;
 pub mod handle;
 pub mod health;
 mod identity;

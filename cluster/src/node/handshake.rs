@@ -1,6 +1,7 @@
 //! The peer handshake: identifies the node at an address, and verifies that both sides know the cluster
 //! token.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
@@ -10,12 +11,15 @@ use peat_gateway_proto::cluster as proto;
 use thiserror::Error;
 use tonic::{Code, Status};
 
+use crate::evidence::ShortClusterId;
 use crate::raft::Member;
 use crate::status::NodeVersions;
 use crate::transport::peers::{InvalidAddress, Peers};
 use crate::transport::token::{TokenKey, proves};
 use crate::wire::versions::versions_from_wire;
 
+/// The metadata key in a response to `Identify` with the clusters that the node ignores. Older builds omit it.
+pub(crate) const IGNORED_CLUSTERS: &str = "peat-ignored-clusters";
 /// Timeout for a single request.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -42,6 +46,8 @@ pub(crate) struct IdentifiedNode {
     pub(crate) member: Member,
     /// The members of the node's cluster by ID; empty until the cluster is initialized.
     pub(crate) members: Vec<(u64, Member)>,
+    /// The clusters that an operator has declared to be separate from the node's.
+    pub(crate) ignored_clusters: BTreeSet<ShortClusterId>,
 }
 
 /// Why the node at an address could not be identified.
@@ -110,6 +116,8 @@ impl HandshakeClient {
         });
         let response =
             with_timeout(call).await.map_err(|status| CallError::new(address, status))?;
+        let (metadata, response, _) = response.into_parts();
+        let ignored = metadata.get(IGNORED_CLUSTERS).and_then(|value| value.to_str().ok());
         if !proves(&self.token.identified(&challenge, response.node_id), &response.token_proof) {
             return Err(IdentifyError::WrongToken { address: address.to_owned() });
         }
@@ -125,6 +133,7 @@ impl HandshakeClient {
             versions,
             member: member.into(),
             members: members.collect(),
+            ignored_clusters: ShortClusterId::parse_list(ignored.unwrap_or_default()),
         })
     }
 
@@ -141,7 +150,7 @@ impl HandshakeClient {
             cluster_id: cluster_id.to_vec().into(),
             node_id,
         });
-        let response = with_timeout(call).await?;
+        let response = with_timeout(call).await?.into_inner();
         <[u8; 16]>::try_from(response.cluster_id.as_ref())
             .map_err(|_| Status::internal("its response has no cluster ID"))
     }
@@ -171,9 +180,9 @@ impl HandshakeClient {
 
 async fn with_timeout<T>(
     call: impl Future<Output = Result<tonic::Response<T>, Status>>,
-) -> Result<T, Status> {
+) -> Result<tonic::Response<T>, Status> {
     match tokio::time::timeout(QUERY_TIMEOUT, call).await {
-        Ok(response) => response.map(tonic::Response::into_inner),
+        Ok(response) => response,
         Err(_) => Err(Status::deadline_exceeded("request timed out")),
     }
 }

@@ -26,6 +26,7 @@ mod handshake;
 mod leadership;
 pub(crate) mod membership;
 pub(crate) mod monitor;
+mod other_clusters;
 pub(crate) mod parts;
 pub(crate) mod peer_query;
 mod quorum_loss;

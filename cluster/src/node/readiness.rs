@@ -12,6 +12,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio_util::sync::CancellationToken;
 
 use super::core::Core;
+use super::other_clusters::objection;
 use crate::error::ReadinessError;
 
 /// A node is ready only if it has heard from a leader within this many maximum election timeouts.
@@ -81,6 +82,9 @@ pub(super) fn check_readiness(
         return Err(ReadinessError::Unhealthy(alarm));
     }
     readiness.check()?;
+    if let Some(objection) = objection(core) {
+        return Err(ReadinessError::Bootstrapping { waiting_for: objection.to_string() });
+    }
     let limit = core.timing.election_timeout_max * READY_TIMEOUTS;
     match core.leader_age() {
         Some(age) if age <= limit => {}

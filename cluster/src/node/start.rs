@@ -1,6 +1,7 @@
 //! Node startup.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -14,6 +15,7 @@ use super::core::clocks::Clocks;
 use super::core::contact::LeaderContact;
 use super::core::disk::ConfirmedDisk;
 use super::core::jumps::JumpDetector;
+use super::core::other_clusters::OtherClusters;
 use super::core::{Core, Raft};
 use super::credentials::Credentials;
 use super::departure::Exit;
@@ -21,6 +23,7 @@ use super::early_election::LostLeader;
 use super::find_leader::LeaderFinder;
 use super::handshake::HandshakeClient;
 use super::membership::change::MembershipState;
+use super::other_clusters::{check_may_create, consent};
 use super::parts::Parts;
 use super::peer_query::PeerQueries;
 use super::read::{LeaderState, ReadRounds};
@@ -37,6 +40,7 @@ use crate::bugs::{Bug, is_injected};
 use crate::causes::chain;
 use crate::config::{ClusterConfig, Timing};
 use crate::error::StartError;
+use crate::evidence::Evidence;
 use crate::health::Health;
 use crate::identity::Identity;
 use crate::raft::Member;
@@ -63,6 +67,12 @@ const REMOVED_LEADER_MS: u64 = 1_000;
 /// Backoff between attempts to reach a node that is down.
 const BACKOFF: &str = "50ms 100ms 200ms ...500ms";
 
+/// Enables the rule against an accidental second cluster.
+#[derive(Clone, Copy)]
+struct Guard {
+    has_destination: bool,
+}
+
 impl Node {
     /// Opens the data directory, starts transport and consensus, and bootstraps or rejoins.
     ///
@@ -76,17 +86,36 @@ impl Node {
     /// # Errors
     /// See [`StartError`]. Each message explains what to do.
     pub async fn start(config: ClusterConfig) -> Result<Node, StartError> {
-        Self::start_boxed(config).await
+        Self::start_boxed(config, None).await
+    }
+
+    /// Like [`Node::start`], but the node looks for evidence of another cluster, and an empty one that finds any doesn't
+    /// serve. Even a single node may therefore bootstrap in the background. With `has_destination`, it first waits for
+    /// [`Handle::set_clusters_with_backups`](crate::Handle::set_clusters_with_backups).
+    ///
+    /// # Errors
+    /// Same as [`Node::start`].
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub async fn start_guarded(
+        config: ClusterConfig,
+        has_destination: bool,
+    ) -> Result<Node, StartError> {
+        Self::start_boxed(config, Some(Guard { has_destination })).await
     }
 
     /// An `async fn` is compiled by each crate that awaits it, with that crate's optimizations. This one pulls in all of
     /// openraft, so boxing it here compiles that once.
     #[inline(never)]
-    fn start_boxed(config: ClusterConfig) -> BoxFuture<'static, Result<Node, StartError>> {
-        Box::pin(Self::start_parts(config))
+    fn start_boxed(
+        config: ClusterConfig,
+        guard: Option<Guard>,
+    ) -> BoxFuture<'static, Result<Node, StartError>> {
+        Box::pin(Self::start_parts(config, guard))
     }
 
-    async fn start_parts(config: ClusterConfig) -> Result<Node, StartError> {
+    async fn start_parts(config: ClusterConfig, guard: Option<Guard>) -> Result<Node, StartError> {
         let bootstrap_mode = BootstrapMode::of(&config);
         let raft_config = raft_config(&config.timing)?;
         let data_dir = config.data_dir.clone();
@@ -177,6 +206,7 @@ impl Node {
             started: std::time::Instant::now(),
             boot_id: getrandom::u64().map_err(|error| StartError::Consensus(error.to_string()))?,
             disk,
+            other_clusters: other_clusters(&config, guard, &bootstrap_mode, index_at_startup),
             raft,
             store,
             identity,
@@ -213,7 +243,9 @@ impl Node {
         let initialized = initialized.map_err(|error| StartError::Consensus(error.to_string()))?;
         let tasks = Tasks { parts: &parts, shutdown: &shutdown };
         match bootstrap_mode {
-            BootstrapMode::SingleNode => {
+            BootstrapMode::SingleNode
+                if initialized || check_may_create(&parts.core, true).is_ok() =>
+            {
                 initial_members::bootstrap_single_node(&parts.core).await?
             }
             _ if initialized => {}
@@ -229,10 +261,32 @@ impl Node {
         tasks.follow_leadership(lost_leaders, leadership_sender);
         tasks.follow_versions();
         tasks.follow_members();
+        if guard.is_some() {
+            tasks.survey_peers();
+        }
         tasks.watch_health();
         tasks.watch_network();
         tasks.watch_recovery(startup_index);
         Ok(node)
+    }
+}
+
+fn other_clusters(
+    config: &ClusterConfig,
+    guard: Option<Guard>,
+    bootstrap_mode: &BootstrapMode,
+    index_at_startup: u64,
+) -> OtherClusters {
+    let ignored_file = config.data_dir.join(consent::FILE);
+    let evidence = Evidence::default();
+    evidence.set_ignored(consent::read(&ignored_file));
+    OtherClusters {
+        evidence: Arc::new(evidence),
+        may_be_empty: AtomicBool::new(guard.is_some() && index_at_startup == 0),
+        has_listener: config.peer_bind.is_some(),
+        has_destination: guard.is_some_and(|guard| guard.has_destination),
+        is_initial_member: matches!(bootstrap_mode, BootstrapMode::WithPeers(_)),
+        ignored_file: ignored_file.into(),
     }
 }
 

@@ -18,6 +18,7 @@ use super::monitor::scrub::{self, ScrubTrigger};
 use super::monitor::{
     clock, consistency, corruption, database, log_bound, network, space, watchdog,
 };
+use super::other_clusters::survey::Survey;
 use super::parts::Parts;
 use super::readiness::watch_recovery;
 use super::{leadership, quorum_loss, quorum_probe, raise, versions};
@@ -120,6 +121,20 @@ impl Tasks<'_> {
             if shutdown.run_until_cancelled(copy_check).await.is_some() {
                 announce::run(parts.announcer(), shutdown).await;
             }
+        });
+    }
+
+    /// Starts looking for other clusters among the configured peers and the members.
+    pub(super) fn survey_peers(&self) {
+        self.spawn(|parts, shutdown| async move {
+            let survey = Survey {
+                core: &parts.core,
+                handshakes: &parts.handshakes,
+                certificates: parts.credentials.certificates.as_deref(),
+                config: &parts.membership.config,
+                initial_peers: parts.other_initial_members.as_deref().unwrap_or_default(),
+            };
+            shutdown.run_until_cancelled(survey.run()).await;
         });
     }
 

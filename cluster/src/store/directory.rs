@@ -5,6 +5,7 @@
 //!  FORMAT       "peat-gateway data directory", format number, the cluster's version
 //!  synced       what must be in the log after a crash, see `synced`
 //!  promises     the votes and acks that other nodes reported as persisted, see `peer_acks`
+//!  ignored-clusters  other clusters that an operator has accepted, see `node::other_clusters`
 //!  log/         the log, see `segments`
 //!  db/          RocksDB
 //!  ballast      reserved space that is released when the disk is full, see `space`

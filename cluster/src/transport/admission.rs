@@ -10,6 +10,7 @@ use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
 use crate::alarm_kinds::AlarmKind;
+use crate::evidence::{Evidence, ShortClusterId, Source};
 use crate::health::Health;
 use crate::identity::Identity;
 
@@ -135,12 +136,18 @@ pub(crate) struct Admission {
     identity: Arc<Identity>,
     retired: Arc<Retired>,
     health: Arc<Health>,
+    evidence: Arc<Evidence>,
     notice: Arc<LogRateLimiter>,
 }
 
 impl Admission {
-    pub(crate) fn new(identity: Arc<Identity>, retired: Arc<Retired>, health: Arc<Health>) -> Self {
-        Self { identity, retired, health, notice: Arc::default() }
+    pub(crate) fn new(
+        identity: Arc<Identity>,
+        retired: Arc<Retired>,
+        health: Arc<Health>,
+        evidence: Arc<Evidence>,
+    ) -> Self {
+        Self { identity, retired, health, evidence, notice: Arc::default() }
     }
 
     /// Returns the caller's ID.
@@ -160,6 +167,11 @@ impl Admission {
         let from = number(FROM).ok_or_else(missing)?;
         let to = number(TO).ok_or_else(missing)?;
         let own = self.identity.cluster_id().map(hex::encode);
+        if own.as_deref() != Some(cluster)
+            && let Some(other) = ShortClusterId::parse(cluster)
+        {
+            self.evidence.record(other, Source::Calls, Instant::now());
+        }
         match own {
             None => Err(Status::failed_precondition(format!(
                 "this node is not in a cluster yet, but the call is for cluster {cluster}"
@@ -227,7 +239,12 @@ mod tests {
         let caller = Identity::new(1, cluster);
         let health = Arc::new(Health::new());
         let admission = |node, cluster| {
-            Admission::new(Arc::new(Identity::new(node, cluster)), Arc::default(), health.clone())
+            Admission::new(
+                Arc::new(Identity::new(node, cluster)),
+                Arc::default(),
+                health.clone(),
+                Arc::default(),
+            )
         };
         let call = address(&caller, 2, ()).expect("addressed");
         assert_eq!(admission(2, cluster).check(call.metadata()).expect("admitted"), 1);
@@ -236,6 +253,8 @@ mod tests {
             assert_eq!(error.code(), Code::FailedPrecondition);
             let expected = other.identity.cluster_id().filter(|own| Some(*own) != cluster);
             assert_eq!(foreign_cluster(&error), expected.map(hex::encode).as_deref());
+            let callers = other.evidence.findings(&[], true, std::time::Instant::now());
+            assert_eq!(callers.is_empty(), other.identity.cluster_id() == cluster);
         }
         let bare = tonic::Request::new(());
         assert!(admission(2, cluster).check(bare.metadata()).is_err());
@@ -249,6 +268,7 @@ mod tests {
             Arc::new(Identity::new(2, cluster)),
             retired.clone(),
             Arc::new(Health::new()),
+            Arc::default(),
         );
         let from_1 = address(&Identity::new(1, cluster), 2, ()).expect("addressed");
         assert!(admission.check(from_1.metadata()).is_ok());
@@ -265,7 +285,8 @@ mod tests {
     fn process_with_a_copy_of_the_data_directory_is_rejected() {
         let identity = Arc::new(Identity::new(2, Some([7; 16])));
         let call = address(&identity, 2, ()).expect("addressed");
-        let admission = Admission::new(identity, Arc::default(), Arc::new(Health::new()));
+        let admission =
+            Admission::new(identity, Arc::default(), Arc::new(Health::new()), Arc::default());
         let error = admission.check(call.metadata()).expect_err("rejected");
         assert!(error.message().contains("copies of one data directory"), "{error}");
     }

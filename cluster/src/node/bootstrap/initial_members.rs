@@ -26,6 +26,7 @@ use crate::error::StartError;
 use crate::membership::{InitialMembers, MembershipConfig};
 use crate::node::core::Core;
 use crate::node::handshake::{CallError, HandshakeClient, IdentifiedNode, IdentifyError};
+use crate::node::other_clusters::{check_may_create, describe_wait};
 use crate::node::readiness::Readiness;
 use crate::node::versions::Versions;
 use crate::raft::Member;
@@ -56,6 +57,8 @@ pub(crate) enum Seeds {
     },
     /// The initial members are discovered by resolving DNS names.
     Named { names: Vec<String>, expect: usize },
+    /// This node is the only initial member.
+    Alone,
 }
 
 /// The outcome of a bootstrap.
@@ -70,6 +73,8 @@ pub(super) enum BootstrapOutcome {
 enum Round {
     /// These are the initial members, and all have agreed.
     Agreed(BTreeMap<u64, Member>),
+    /// This node is the only initial member, and may create the cluster.
+    Alone,
     /// The bootstrap must retry. The text completes "bootstrap is waiting for".
     Missing(String),
     Join(Vec<String>),
@@ -136,9 +141,13 @@ impl Bootstrap<'_> {
                     tracing::info!(members = count, "initialized the cluster");
                     return Ok(BootstrapOutcome::Bootstrapped);
                 }
+                Round::Alone => {
+                    bootstrap_single_node(self.core).await?;
+                    return Ok(BootstrapOutcome::Bootstrapped);
+                }
                 Round::Join(addresses) => return Ok(BootstrapOutcome::Join(addresses)),
                 Round::Missing(missing) => {
-                    let reason = format!("bootstrap is waiting for {missing}");
+                    let reason = describe_wait(self.core, &missing);
                     if rounds % ROUNDS_PER_LOG == 0 {
                         tracing::info!("{reason}");
                     }
@@ -178,6 +187,14 @@ impl Bootstrap<'_> {
                 Ok(Round::Missing(format!("{initiator} to initiate it")))
             }
             Seeds::Named { names, expect } => self.named(names, *expect).await,
+            // An operator is adding this node to an existing cluster.
+            Seeds::Alone if self.core.cluster_id().is_some() => {
+                Ok(Round::Missing("the log from the leader".to_owned()))
+            }
+            Seeds::Alone => Ok(match check_may_create(self.core, true) {
+                Ok(()) => Round::Alone,
+                Err(missing) => Round::Missing(missing.to_owned()),
+            }),
         }
     }
 
@@ -347,6 +364,9 @@ impl Bootstrap<'_> {
         if found.iter().any(|node| !node.members.is_empty()) {
             return Ok(Round::Missing("the log from the leader".to_owned()));
         }
+        if let Err(missing) = check_may_create(self.core, found.is_empty()) {
+            return Ok(Round::Missing(missing.to_owned()));
+        }
         let cluster_id = match self.core.cluster_id() {
             Some(known) => known,
             None => {
@@ -395,13 +415,13 @@ impl Bootstrap<'_> {
 /// A name that can't be resolved. The message completes "bootstrap is waiting for".
 #[derive(Debug, Error)]
 #[error("the name {name}")]
-struct ResolveError {
+pub(crate) struct ResolveError {
     name: String,
     source: std::io::Error,
 }
 
 /// Resolves the names, and maps each address to a name that resolves to it.
-async fn resolve(names: &[String]) -> Result<BTreeMap<String, String>, ResolveError> {
+pub(crate) async fn resolve(names: &[String]) -> Result<BTreeMap<String, String>, ResolveError> {
     let mut addresses = BTreeMap::new();
     for name in names {
         match tokio::net::lookup_host(name).await {

@@ -7,6 +7,8 @@
 //!  PEAT_INITIAL_PEERS    all listed nodes must be new
 //!  nothing               a single-node cluster
 //! ```
+//!
+//! In every mode, a node creates no cluster while it has evidence of another one; see `other_clusters`.
 
 pub(super) mod initial_members;
 
@@ -21,6 +23,7 @@ use super::departure::Exit;
 use super::handshake::HandshakeClient;
 use super::membership::message::result_from_wire;
 use super::membership::request::ChangeResult;
+use super::other_clusters::{consent, objection};
 use super::readiness::{Readiness, check_readiness};
 use crate::causes::chain;
 use crate::config::ClusterConfig;
@@ -96,12 +99,10 @@ pub(super) async fn run(
 ) {
     let work = async {
         match bootstrap_mode {
-            BootstrapMode::WithPeers(seeds) => match bootstrapper.bootstrap.run(seeds).await? {
-                BootstrapOutcome::Bootstrapped => Ok(()),
-                BootstrapOutcome::Join(addresses) => bootstrapper.join_cluster(&addresses).await,
-            },
+            BootstrapMode::SingleNode => bootstrapper.create_or_join(Seeds::Alone).await,
+            BootstrapMode::WithPeers(seeds) => bootstrapper.create_or_join(seeds).await,
             BootstrapMode::Join(addresses) => bootstrapper.join_cluster(&addresses).await,
-            BootstrapMode::SingleNode | BootstrapMode::Wait => Ok(()),
+            BootstrapMode::Wait => Ok(()),
         }
     };
     tokio::select! {
@@ -125,6 +126,14 @@ pub(crate) struct Bootstrapper<'a> {
 }
 
 impl Bootstrapper<'_> {
+    /// Creates the cluster, or joins it if it turns out to exist.
+    async fn create_or_join(&self, seeds: Seeds) -> Result<(), StartError> {
+        match self.bootstrap.run(seeds).await? {
+            BootstrapOutcome::Bootstrapped => Ok(()),
+            BootstrapOutcome::Join(addresses) => self.join_cluster(&addresses).await,
+        }
+    }
+
     /// Sends join requests until a member has admitted this node and the log arrives.
     async fn join_cluster(&self, addresses: &[String]) -> Result<(), StartError> {
         let mut rounds = 0;
@@ -209,19 +218,33 @@ impl Bootstrapper<'_> {
         timeout: Duration,
     ) -> Result<(), MembershipError> {
         self.check_waiting().await?;
-        let bootstrapping = async {
-            match self.other_initial_members.clone() {
-                Some(others) => {
-                    let seeds = Seeds::Listed { others, initiator: None };
-                    match self.bootstrap.run(seeds).await? {
-                        BootstrapOutcome::Bootstrapped => Ok(()),
-                        BootstrapOutcome::Join(addresses) => self.join_cluster(&addresses).await,
-                    }
+        let seeds = match self.other_initial_members.clone() {
+            // The evidence may be of the listed peers' cluster, which this node then joins.
+            Some(others) => Seeds::Listed { others, initiator: None },
+            None => {
+                if let Some(objection) = objection(self.core) {
+                    let detail = format!("could not create a cluster: {objection}");
+                    let code = code::FOREIGN_CLUSTER;
+                    return Err(MembershipError::rejected(RejectionKind::Conflict, code, detail));
                 }
-                None => initial_members::bootstrap_single_node(self.core).await,
+                Seeds::Alone
             }
         };
-        self.with_request_timeout(bootstrapping, timeout).await
+        self.with_request_timeout(self.create_or_join(seeds), timeout).await
+    }
+
+    /// Records an operator's consent to a cluster beside the `ignored` ones, and bootstraps it if this node waits for a
+    /// request. Any other bootstrap continues by itself.
+    pub(crate) async fn bootstrap_ignoring(
+        &self,
+        ignored: &[String],
+        timeout: Duration,
+    ) -> Result<(), MembershipError> {
+        consent::give(self.core, ignored).await?;
+        if self.bootstrap.config.wait && self.check_waiting().await.is_ok() {
+            return self.bootstrap_on_request(timeout).await;
+        }
+        Ok(())
     }
 
     /// Joins a cluster at an operator's request.

@@ -5,6 +5,7 @@ pub(super) mod clocks;
 pub(super) mod contact;
 pub(super) mod disk;
 pub(super) mod jumps;
+pub(super) mod other_clusters;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use clocks::Clocks;
 use contact::{KnownCommits, LeaderContact};
 use disk::ConfirmedDisk;
 use jumps::JumpDetector;
+use other_clusters::OtherClusters;
 
 /// Delay between leader lookups. A leader change cuts the delay short.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(25);
@@ -54,6 +56,8 @@ pub(crate) struct Core {
     pub(crate) jumps: Arc<JumpDetector>,
     /// Whether the other nodes have confirmed this one's disk.
     pub(crate) disk: ConfirmedDisk,
+    /// The evidence of other clusters where this one should be.
+    pub(crate) other_clusters: OtherClusters,
     /// When this node's process started.
     pub(crate) started: std::time::Instant,
     /// Generated at startup. Distinguishes two processes that run with the same data directory.

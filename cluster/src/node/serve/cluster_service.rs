@@ -10,8 +10,11 @@ use super::proposals::{self, ProposalResponses};
 use super::read_index::{self, ResponseStream};
 use crate::blocking::blocking;
 use crate::causes::chain;
+use crate::evidence::ShortClusterId;
+use crate::node::handshake::IGNORED_CLUSTERS;
 use crate::node::membership::message;
 use crate::node::monitor::{clock, consistency};
+use crate::node::other_clusters::{check_may_create, consent, describe_wait};
 use crate::node::parts::Parts;
 use crate::node::write::streams::ProposalStreams;
 use crate::node::{raise, status};
@@ -43,7 +46,7 @@ impl Cluster for ClusterService {
         let identity = &self.parts.core.identity;
         let member = &self.parts.core.member;
         let proof = self.token.identified(&request.challenge, identity.node_id());
-        Ok(Response::new(proto::IdentifyResponse {
+        let mut response = Response::new(proto::IdentifyResponse {
             node_id: identity.node_id(),
             cluster_id: identity.cluster_id().map(|id| id.to_vec().into()).unwrap_or_default(),
             member: Some(member_to_stored(identity.node_id(), member)),
@@ -62,7 +65,10 @@ impl Cluster for ClusterService {
                 })
                 .collect(),
             boot_id: self.parts.core.boot_id,
-        }))
+        });
+        let ignored = ShortClusterId::list(&consent::shared(&self.parts.core)).parse();
+        response.metadata_mut().insert(IGNORED_CLUSTERS, ignored.expect("IDs are ASCII"));
+        Ok(response)
     }
 
     async fn adopt(
@@ -79,6 +85,17 @@ impl Cluster for ClusterService {
         }
         let cluster_id = <[u8; 16]>::try_from(request.cluster_id.as_ref())
             .map_err(|_| Status::invalid_argument("a cluster ID must be 16 bytes"))?;
+        // Only one of the initial members may have the evidence, so each one checks its own.
+        let core = &self.parts.core;
+        if core.other_clusters.is_initial_member
+            && core.cluster_id().is_none()
+            && let Err(missing) = check_may_create(core, false)
+        {
+            return Err(Status::failed_precondition(format!(
+                "its {}",
+                describe_wait(core, missing)
+            )));
+        }
         let store = self.parts.core.store.clone();
         let bound_to = blocking(move || identity.adopt(&store, cluster_id))
             .await

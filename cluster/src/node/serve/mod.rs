@@ -40,6 +40,7 @@ pub(super) fn serve(
         parts.core.identity.clone(),
         parts.membership.retired.clone(),
         parts.core.health.clone(),
+        parts.core.other_clusters.evidence.clone(),
     );
     let raft = Arc::new(RaftService {
         raft: parts.core.raft.clone(),

@@ -88,6 +88,9 @@ impl Proposals<'_> {
         if let Some(reason) = self.core.corruption() {
             return Err(ProposeError::Unavailable(reason));
         }
+        if let Some(objection) = super::other_clusters::objection(self.core) {
+            return Err(ProposeError::Unavailable(objection.to_string()));
+        }
         self.versions.admit(&envelope.command).await?;
         let bytes = encode(envelope)?;
         if let Err(behind) = self.check_apply_lag() {
