@@ -60,6 +60,7 @@ mod mesh_enrollment;
 mod monitoring;
 mod netns;
 mod operations;
+mod other_cluster;
 mod overload;
 mod overview;
 mod packaging;

@@ -2,6 +2,7 @@
 //! `GET /cluster`.
 
 use axum::extract::State;
+use peat_gateway_api_types::query::InitQuery;
 use peat_gateway_api_types::{
     JoinRequest, MembershipChangedView, NewMember, Promotion, Removal, Transfer,
 };
@@ -11,7 +12,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Body, Empty, Ids, OptionalBody, WriteRequest};
+use super::request::{Body, Empty, Ids, OptionalBody, WriteRequest, WriteRequestWithQuery};
 use super::response::{ApiResponse, HandlerResult};
 use crate::convert::members::membership_changed_view;
 
@@ -112,9 +113,16 @@ async fn transfer_leadership(
 }
 
 /// Bootstraps the cluster described by this node's configuration. For a node with `PEAT_BOOTSTRAP=wait`.
-#[utoipa::path(post, path = "/cluster/init", tag = "cluster", responses((status = 204)))]
-async fn init_cluster(State(api): State<Api>, request: WriteRequest<Empty>) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(api.service.members.bootstrap(&request.call).await?))
+#[utoipa::path(post, path = "/cluster/init", tag = "cluster", params(InitQuery), responses((status = 204)))]
+async fn init_cluster(
+    State(api): State<Api>,
+    WriteRequestWithQuery(request, query): WriteRequestWithQuery<Empty, InitQuery>,
+) -> HandlerResult<()> {
+    let members = &api.service.members;
+    Ok(ApiResponse::no_content(match query.ignore_cluster {
+        Some(ignored) => members.bootstrap_ignoring(&request.call, &ignored).await?,
+        None => members.bootstrap(&request.call).await?,
+    }))
 }
 
 /// Joins this node to a cluster. For a node with `PEAT_BOOTSTRAP=wait`.

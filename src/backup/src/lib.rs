@@ -14,6 +14,7 @@
 #[cfg_attr(not(feature = "s3"), path = "no_bucket/mod.rs")]
 mod bucket;
 mod choice;
+mod clusters;
 mod compat;
 mod encryption;
 mod error;
@@ -63,6 +64,7 @@ pub use status::BackupControl;
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 pub mod internal {
     pub use super::choice::newest_in;
+    pub use super::clusters::clusters_at;
     pub use super::side_file::SideFile;
     pub use super::side_files::SideFiles;
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::invisible_chars::replace_invisible;
+use peat_gateway_api_types::query::InitQuery;
 use peat_gateway_api_types::{
     AlarmView, ClusterView, HealthView, JoinRequest, MemberHealth, MembershipChangedView,
     NewMember, NodeView, Promotion, Removal, RemovedView, RestoredView, Transfer,
@@ -67,7 +68,11 @@ enum Verb {
     /// Show the cluster-wide settings, or change the specified ones
     Settings(upgrade::Changes),
     /// Bootstrap a cluster from a waiting node's configuration (PEAT_BOOTSTRAP=wait)
-    Init,
+    Init {
+        /// Declare the node's cluster to be separate from this one, which its problem `other_cluster` names
+        #[arg(long, value_name = "ID", value_delimiter = ',')]
+        ignore_cluster: Vec<String>,
+    },
     /// Join a waiting node to the cluster whose members are at these addresses (PEAT_BOOTSTRAP=wait)
     Join {
         /// Peer addresses of existing members, as host:port
@@ -191,7 +196,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Settings(changes) => return upgrade::settings(&context, changes).await,
         Verb::Release(arguments) => return release::run(&context, arguments).await,
         Verb::Clock(verb) => return clock::run(&context, verb).await,
-        Verb::Init => return context.execute(requests::init_cluster()).await,
+        Verb::Init { ignore_cluster } => {
+            let mut query = InitQuery::default();
+            query.ignore_cluster = (!ignore_cluster.is_empty()).then(|| ignore_cluster.join(","));
+            return context.execute(requests::init_cluster().query(&query)).await;
+        }
         Verb::Join { addresses } => {
             return context.execute(requests::join_cluster(&JoinRequest { addresses })).await;
         }

@@ -20,6 +20,7 @@ mod leadership_error;
 mod memory;
 mod metrics;
 mod open_files;
+mod other_clusters;
 mod peer_queries;
 mod process_metrics;
 mod reachability;
@@ -144,7 +145,8 @@ where
     let certificate = http::certificate(&config)?;
     let stateful_set = StatefulSet::of(&config.cluster)
         .map_err(|error| ServeError::StatefulSet(error.describe()))?;
-    let starting = Node::start(cluster_config(&config, stateful_set.as_deref()));
+    let cluster = cluster_config(&config, stateful_set.as_deref());
+    let starting = Node::start_guarded(cluster, config.backup.dir.is_some());
     let starting = AbortOnDropHandle::new(consensus.spawn(starting));
     let mut node = tokio::select! {
         node = starting => node.map_err(start_panicked)??,
@@ -174,6 +176,8 @@ where
     let api_settings = http::settings(&config, certificate, &registry, &draining);
     metrics::register(&registry, &handle);
     let problems = api_settings.notices.clone();
+    other_clusters::report(&handle, &problems);
+    background.spawn(other_clusters::watch_destination(handle.clone(), config.backup.dir.clone()));
     let proxy_names = config.gateway.trusted_proxy_names.clone();
     background.spawn(api_settings.trusted_proxies.clone().follow(proxy_names, problems.clone()));
     if let Some(set) = stateful_set.clone() {

@@ -213,6 +213,18 @@ pub trait Cluster: Send + Sync + 'static {
     /// Bootstraps the cluster described by this waiting node's configuration.
     fn found(&self, timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>>;
 
+    /// Like [`Cluster::found`], with an operator's consent to a cluster beside the `ignored` ones.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    fn bootstrap_ignoring<'a>(
+        &'a self,
+        _ignored: &'a [String],
+        timeout: Duration,
+    ) -> BoxFuture<'a, Result<(), MembershipError>> {
+        self.found(timeout)
+    }
+
     /// Sends a join request for this waiting node to the members at these addresses.
     fn join<'a>(
         &'a self,
@@ -412,6 +424,14 @@ impl Cluster for Handle {
 
     fn found(&self, timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>> {
         Handle::bootstrap(self, timeout).boxed()
+    }
+
+    fn bootstrap_ignoring<'a>(
+        &'a self,
+        ignored: &'a [String],
+        timeout: Duration,
+    ) -> BoxFuture<'a, Result<(), MembershipError>> {
+        Handle::bootstrap_ignoring(self, ignored, timeout).boxed()
     }
 
     fn join<'a>(

@@ -96,6 +96,17 @@ pub struct DryRunQuery {
     pub dry_run: Option<bool>,
 }
 
+/// Options of a bootstrap.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct InitQuery {
+    /// Declares this node's cluster to be separate from the clusters that its problem `other_cluster` names: their IDs,
+    /// separated by commas. The node needs no `PEAT_BOOTSTRAP=wait` for this, and may already belong to a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ignore_cluster: Option<String>,
+}
+
 /// Options of a reset of the cluster's clock.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]

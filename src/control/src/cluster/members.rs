@@ -57,6 +57,20 @@ impl Members {
         Ok(Reply { value: (), index: self.store.applied_index() })
     }
 
+    /// Like [`Members::bootstrap`], with consent to a cluster beside the `ignored` ones, which are separated by commas.
+    ///
+    /// # Errors
+    /// `foreign_cluster` if this node has no evidence of one of them.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub async fn bootstrap_ignoring(&self, call: &Call, ignored: &str) -> Result<Reply<()>, Error> {
+        authorize(&call.caller, Operation::ChangeMembers, Resource::Platform)?;
+        let ignored: Vec<_> = ignored.split(',').map(str::to_owned).collect();
+        self.cluster.bootstrap_ignoring(&ignored, CHANGE_TIMEOUT).await?;
+        Ok(Reply { value: (), index: self.store.applied_index() })
+    }
+
     /// Sends a join request for this waiting node to the members at these addresses.
     ///
     /// # Errors

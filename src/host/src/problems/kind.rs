@@ -82,6 +82,9 @@ pub mod kinds {
         /// The cluster has exactly two voters.
         TWO_VOTERS = "two_voters", Cluster, "cluster:read", "/cluster", [],
             "The cluster has only two voters", "add a third voter, or remove one with `peat-gateway cluster remove`";
+        /// A node's peers, callers or backups show another cluster where its own should be.
+        OTHER_CLUSTER = "other_cluster", Node, "cluster:read", "/cluster", [],
+            "Another cluster is where this one should be", "see `peat-gateway cluster status` on each node";
         /// An API token or a SCIM token expires soon.
         TOKEN_EXPIRY = "token_expiry", Cluster, "access:read", "/access", ["TokenExpiring"],
             "A token expires soon", "rotate it, or delete it if it is no longer needed";

@@ -1,0 +1,57 @@
+//! Reports the problem `other_cluster`, and gives the node the evidence from its backup destination. (ADR 0006)
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use peat_gateway_backup::internal::clusters_at;
+use peat_gateway_cluster::Handle;
+use peat_gateway_config::BucketUrl;
+use peat_gateway_host::causes::chain;
+use peat_gateway_host::internal::{kinds, spawn_blocking};
+use peat_gateway_host::problems::{Problem, ProblemRegistry};
+
+/// Delay between two listings while the node has no cluster, and so may be waiting for one.
+const NEW_NODE_INTERVAL: Duration = Duration::from_secs(1);
+/// Delay between two listings of a directory, after a failure, and while there is a problem.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// Delay between two other listings of a bucket, where requests cost money.
+const BUCKET_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Registers the problem's source.
+pub(super) fn report(handle: &Handle, problems: &ProblemRegistry) {
+    let handle = handle.clone();
+    problems.set_source(kinds::OTHER_CLUSTER, move || {
+        let diagnosis = handle.other_cluster();
+        Vec::from_iter(diagnosis.map(|one| Problem::diagnosed(kinds::OTHER_CLUSTER, one)))
+    });
+}
+
+/// Lists the destination, if there is one, for as long as it is polled.
+pub(super) async fn watch_destination(handle: Handle, destination: Option<PathBuf>) {
+    let Some(destination) = destination else { return };
+    let is_bucket = matches!(BucketUrl::parse(&destination), Ok(Some(_)));
+    let mut has_failed = false;
+    loop {
+        let listed = destination.clone();
+        let listing = spawn_blocking(move || clusters_at(&listed)).await;
+        let listing = listing.map_err(std::io::Error::other).flatten();
+        match &listing {
+            Ok(clusters) => handle.set_clusters_with_backups(clusters),
+            // The last listing stays valid. Backups fail for the same reason, which is a problem of its own.
+            Err(error) if !has_failed => {
+                let error = chain(error);
+                tracing::warn!(error, "failed to look for other clusters' backups; retrying");
+            }
+            Err(_) => {}
+        }
+        has_failed = listing.is_err();
+        let interval = if handle.cluster_id().is_none() {
+            NEW_NODE_INTERVAL
+        } else if is_bucket && !has_failed && handle.other_cluster().is_none() {
+            BUCKET_INTERVAL
+        } else {
+            INTERVAL
+        };
+        tokio::time::sleep(interval).await;
+    }
+}
