@@ -59,6 +59,7 @@ mod memory_limit;
 mod mesh_enrollment;
 mod monitoring;
 mod netns;
+mod one_box;
 mod operations;
 mod other_cluster;
 mod overload;

@@ -13,6 +13,11 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a page's `sh` code blocks.
 pub fn blocks(page: &str) -> Vec<String> {
+    blocks_in(page, "sh")
+}
+
+/// Returns a page's code blocks in one language.
+pub fn blocks_in(page: &str, language: &str) -> Vec<String> {
     let path = root().join("docs/operations").join(page);
     let page = std::fs::read_to_string(path).expect("the page");
     let mut blocks = Vec::new();
@@ -24,7 +29,7 @@ pub fn blocks(page: &str) -> Vec<String> {
                 block.push_str(line);
                 block.push('\n');
             }
-            None if line == "```sh" => open = Some(String::new()),
+            None if line.strip_prefix("```") == Some(language) => open = Some(String::new()),
             None => {}
         }
     }

@@ -99,15 +99,7 @@ impl Site {
 
     /// Starts a device behind a command such as `nsenter`.
     pub fn device_in(&self, prefix: &str, name: &str, options: &str) -> Device {
-        let log = self.operator.folder.join(format!("{name}.log"));
-        let file = File::create(&log).expect("a log file");
-        let mut node = self.operator.shell(&format!(
-            "exec {prefix} peat-gateway mesh-node --name {name} --stdin {options}"
-        ));
-        node.stdin(Stdio::piped())
-            .stdout(file.try_clone().expect("the log file twice"))
-            .stderr(file);
-        Device { process: node.spawn().expect("the device starts"), log }
+        Device::start(&self.operator, prefix, name, options)
     }
 
     pub async fn fail_over(&mut self) {
@@ -126,6 +118,19 @@ pub struct Device {
 }
 
 impl Device {
+    /// Starts a device in an operator's shell, behind the command in `prefix`.
+    pub fn start(operator: &OperatorShell, prefix: &str, name: &str, options: &str) -> Self {
+        let log = operator.folder.join(format!("{name}.log"));
+        let file = File::create(&log).expect("a log file");
+        let mut node = operator.shell(&format!(
+            "exec {prefix} peat-gateway mesh-node --name {name} --stdin {options}"
+        ));
+        node.stdin(Stdio::piped())
+            .stdout(file.try_clone().expect("the log file twice"))
+            .stderr(file);
+        Self { process: node.spawn().expect("the device starts"), log }
+    }
+
     pub fn write(&mut self, key: &str, day: &str) {
         self.send(&json!({"key": key, "fields": {"day": day}}));
     }
