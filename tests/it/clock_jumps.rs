@@ -160,7 +160,9 @@ fn an_idle_node_that_boots_with_a_flat_battery_revives_no_token_and_heals() {
         let valid = create_api_token(&api, "valid", HOUR_MS).await;
         let scim = api.create("/access/scim/acme:cards", &json!({ "valid_for_ms": 4_000 })).await;
         assert_eq!(status_with(&api, &scim, USERS).await, 200);
-        let expired = create_api_token(&api, "expired", 4_000).await;
+        // One after the other, so that the entry for one expiry isn't mistaken for that of the other.
+        wait_for_expiry(&api, &scim, 0).await;
+        let expired = create_api_token(&api, "expired", 2_000).await;
         wait_for_expiry(&api, &expired, 0).await;
 
         boot(&mut cluster, "-1500d").await;

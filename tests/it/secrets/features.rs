@@ -302,7 +302,8 @@ impl RecordedCluster {
                 let api = self.cluster.api(node);
                 let response = wait_for(&path, TIMEOUT, || async {
                     let response = api.get(&path).await?;
-                    if response.status == 200 { Ok(response) } else { Err(response.body) }
+                    let is_success = matches!(response.status, 200 | 204);
+                    if is_success { Ok(response) } else { Err(response.body) }
                 })
                 .await;
                 let response = format!("{:?}\n{}", response.headers, response.body);
