@@ -193,10 +193,11 @@ export function releaseCluster({ unknown }: Schemas['RestoredView']): Act {
       title: 'Release the restored cluster',
       submit: 'Release',
       text: `The gateway resumes observing formations and delivering to sinks. Not covered by the backup: ${unknown.join('; ')}.`,
-      preview: async () =>
-        (await readOnce('/cluster/release', {}))
-          .map((sink) => `${sink.org_id}/${sinkName(sink)}: ${sink.effect}`)
-          .join('\n'),
+      preview: async () => {
+        await readOnce('/cluster/release/check', {});
+        const sinks = await readOnce('/cluster/release', {});
+        return sinks.map((sink) => `${sink.org_id}/${sinkName(sink)}: ${sink.effect}`).join('\n');
+      },
       typed: 'release',
       command: () => commandLine('cluster release'),
     },

@@ -69,3 +69,10 @@
     </Table>
   {/snippet}
 </Loaded>
+<Loaded source={read('/cluster/recovery-log', {})}>
+  {#snippet children({ read_to })}
+    {#if read_to}
+      <p class="quiet">Recovery log read up to: <Time at={read_to} /></p>
+    {/if}
+  {/snippet}
+</Loaded>
