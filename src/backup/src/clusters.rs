@@ -24,7 +24,7 @@ pub fn clusters_at(destination: &Path) -> io::Result<BTreeSet<String>> {
         let name = Name::parse(name.strip_suffix(ENCRYPTED_EXTENSION).unwrap_or(name))?;
         Some(name.cluster.to_owned())
     };
-    Ok(files.list()?.iter().filter_map(|file| cluster_of(&file.name)).collect())
+    Ok(files.entries()?.iter().filter_map(|file| cluster_of(&file.name)).collect())
 }
 
 #[cfg(test)]

@@ -107,7 +107,7 @@ impl Retention {
 
 /// Returns the names of all nodes' snapshots that are marked as ahead. Blocks.
 pub(super) fn marked_names(marks: &SideFiles) -> io::Result<BTreeSet<String>> {
-    let marks = marks.list()?;
+    let marks = marks.entries()?;
     let names = marks.iter().filter_map(|mark| mark.name.strip_suffix(MARK_SUFFIX));
     Ok(names.map(str::to_owned).collect())
 }

@@ -39,7 +39,7 @@ impl SideFiles {
     ///
     /// # Errors
     /// The destination can't be read.
-    pub fn list(&self) -> io::Result<Vec<SideFile>> {
+    pub fn entries(&self) -> io::Result<Vec<SideFile>> {
         let entries = match self {
             Self::Bucket(url) => return bucket_files::list(url),
             Self::Directory(folder) => match fs::read_dir(folder) {

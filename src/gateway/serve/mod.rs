@@ -218,8 +218,8 @@ where
     let stopping = http_shutdown.clone();
     let mut http = tokio::spawn(async move {
         // A restored cluster must not serve what was revoked or erased after its backup.
-        stopping.run_until_cancelled(Box::pin(recovery_log.catch_up())).await;
-        let following = recovery_log.run(recovery_problems, backup_control);
+        stopping.run_until_cancelled(Box::pin(recovery_log.replay_at_startup())).await;
+        let following = recovery_log.follow(recovery_problems, backup_control);
         let _following = AbortOnDropHandle::new(tokio::spawn(following));
         server.serve(listener).await;
     });

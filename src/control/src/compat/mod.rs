@@ -28,6 +28,7 @@ pub(crate) mod formations;
 pub(crate) mod names;
 mod organizations;
 mod providers;
+mod recovery_log;
 mod sinks;
 
 use peat_gateway_api_types as api_types;

@@ -70,7 +70,7 @@ pub struct RecoveryLog {
 }
 
 impl RecoveryLog {
-    pub(crate) fn new(replayer: Replayer, destination: Option<PathBuf>) -> Self {
+    pub(crate) fn open(replayer: Replayer, destination: Option<PathBuf>) -> Self {
         if let Some(destination) = &destination {
             replayer.set_destination(destination);
         }
@@ -81,8 +81,12 @@ impl RecoveryLog {
         Self { follower, writer }
     }
 
+    pub(crate) fn replayer(&self) -> &Replayer {
+        &self.follower.replayer
+    }
+
     /// Makes a restored cluster's first attempt to replay the log, before it serves anything. No other cluster waits here.
-    pub async fn catch_up(&mut self) {
+    pub async fn replay_at_startup(&mut self) {
         let store = self.follower.replayer.store().clone();
         let Ok(snapshot) = store.read_local().await else { return };
         let Ok(state) = restore_state(snapshot.reader()) else { return };
@@ -97,8 +101,8 @@ impl RecoveryLog {
             if state.awaits_log {
                 wait_for_leader(&store).await;
             }
-            // `run` reports the result, and repeats the attempt.
-            self.replay().await.ok();
+            // `follow` reports the result, and repeats the attempt.
+            self.replay_missing().await.ok();
         }
     }
 
@@ -106,7 +110,7 @@ impl RecoveryLog {
     ///
     /// # Errors
     /// The cluster is unavailable.
-    pub async fn replay(&mut self) -> Result<Option<Diagnosis>, Error> {
+    pub async fn replay_missing(&mut self) -> Result<Option<Diagnosis>, Error> {
         self.follower.replay().await
     }
 
@@ -121,7 +125,7 @@ impl RecoveryLog {
     }
 
     /// Replays and writes the log for as long as it is polled. A request for a backup also checks the log immediately.
-    pub fn run(
+    pub fn follow(
         self,
         problems: ProblemRegistry,
         backups: Option<Arc<BackupControl>>,

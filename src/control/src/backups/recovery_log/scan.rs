@@ -106,7 +106,7 @@ impl Folder {
         let before = self.clusters();
         let mut known = std::mem::take(&mut self.files);
         self.is_listed = false;
-        let listed = match self.run(path, LIST_TIMEOUT, SideFiles::list).await {
+        let listed = match self.run(path, LIST_TIMEOUT, SideFiles::entries).await {
             Ok(listed) => listed,
             Err(error) => {
                 self.failure = Some(error.to_string());

@@ -183,7 +183,7 @@ impl Writer {
     }
 
     async fn find(&self, name: &str) -> Result<Option<SideFile>, Error> {
-        let listed = file::access(&self.destination, |files| files.list()).await?;
+        let listed = file::access(&self.destination, |files| files.entries()).await?;
         Ok(listed.into_iter().find(|one| one.name == name))
     }
 

@@ -73,7 +73,7 @@ impl Restore {
     /// Internal: not part of the API.
     #[doc(hidden)]
     pub fn open_recovery_log(&self, destination: Option<PathBuf>) -> RecoveryLog {
-        RecoveryLog::new(self.replayer.clone(), destination)
+        RecoveryLog::open(self.replayer.clone(), destination)
     }
 
     /// Returns the origin of a restored cluster; `None` for any other cluster.

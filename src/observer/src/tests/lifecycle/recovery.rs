@@ -179,10 +179,10 @@ impl World {
     /// Lets the cluster replay its log. It must then have what the log has, or say that it doesn't.
     pub(super) async fn follow_recovery_log(&mut self) -> Verdict {
         if let Some(standby) = &mut self.standby {
-            standby.log.replay().await.unwrap();
+            standby.log.replay_missing().await.unwrap();
         }
         self.site.keep_applied();
-        let problem = self.site.recovery_log.replay().await.unwrap();
+        let problem = self.site.recovery_log.replay_missing().await.unwrap();
         let has_replayed = self.site.keep_applied().iter().any(is_replay);
         let is_erased = erased_document(&*self.site.view(), &org(), &app(), &key(REHEARSED));
         require(is_erased.unwrap().is_none(), 6, || {
