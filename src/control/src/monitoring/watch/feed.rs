@@ -43,7 +43,7 @@ impl Feed {
     }
 
     /// Returns the current index and the rounds after `after`, or `None` if the feed doesn't cover that index.
-    /// Blocking.
+    /// It may read the store, so call it on a thread that may block.
     ///
     /// An index that this node hasn't reached isn't covered either. The node may be lagging, but the index may also
     /// come from the cluster that this one was restored from, and then anything can differ.
