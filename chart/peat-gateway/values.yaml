@@ -6,12 +6,16 @@ replicas: 3
 # Replace the chart's name, or the whole prefix, in object names. Neither can be changed after the installation.
 nameOverride: ""
 fullnameOverride: ""
+# Labels for every object, pod and generated Secret, except claims (see persistence.labels) and extraObjects.
+commonLabels: {}
 
 global:
   # Lets OpenShift assign the pods' user and group IDs, as its restricted-v2 constraints require.
   openshift: false
   # A registry, with an optional path, that replaces the registry of image.repository and secretsJob.image.
   imageRegistry: ""
+  # Added to image.pullSecrets. Each is a name, or {name: my-secret}.
+  imagePullSecrets: []
 
 image:
   # If this includes a tag or a digest, `tag` and `digest` are ignored.
@@ -56,6 +60,15 @@ tls:
     dnsNames: []
 # The cluster's DNS domain, for the fully qualified names in the API's certificate.
 clusterDomain: cluster.local
+
+# The pods of all Jobs and of `helm test`. They also get podLabels, and opt out of Istio's and Linkerd's sidecars.
+jobs:
+  # For those that only call an API, which is all but maintenance and import. Requests and limits that you don't set
+  # are 100m of CPU and 128Mi of memory, or those of `resources` if these are lower.
+  resources: {}
+  # These take precedence over podLabels and the opt-out.
+  podLabels: {}
+  podAnnotations: {}
 
 # The Job that creates the key, the tokens and the `chart` certificates (see docs/operations/kubernetes.md).
 secretsJob:
@@ -220,6 +233,8 @@ import:
   env: []
   # Additional arguments, such as --dry-run.
   args: []
+  # Defaults to `resources`. The Job holds the whole old store in memory.
+  resources: {}
 
 # The account of the gateway's pods. secretsJob has its own.
 serviceAccount:
@@ -261,9 +276,14 @@ podSecurityContext:
   fsGroup: 10001
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
+# Merged into the securityContext of the chart's containers, which forbids privilege escalation, has a read-only root
+# file system and drops all capabilities.
+securityContext: {}
 # "[::]" listens on every IP family that the host has. 0.0.0.0 limits the API and the peer port to IPv4.
 bindAddress: "[::]"
+# Only for the gateway's pods, because an annotation may inject a sidecar. See jobs.podAnnotations.
 podAnnotations: {}
+# For every pod. Labels that the chart selects by are ignored.
 podLabels: {}
 nodeSelector: {}
 tolerations: []

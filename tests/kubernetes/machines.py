@@ -11,7 +11,7 @@ SCRIPT = Path(__file__).resolve().with_name("machine.sh")
 NODES = 5
 # A machine on the same switch that is not part of the Kubernetes cluster.
 OUTSIDE = 9
-VOLUMES = 30
+VOLUMES = 60
 # Timeout for a command or a condition, sized for a busy machine.
 LIMIT_S = 420
 

@@ -4,8 +4,11 @@ import json
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+import yaml
 
 from machines import Machines, wait_for
 
@@ -13,15 +16,32 @@ MANUAL = Path("docs/operations/kubernetes.md")
 ROLLOUTS = Path("docs/operations/rollouts.md")
 HOST = "peat-gateway.peat.svc"
 NODE_PODS = "pods --selector app.kubernetes.io/component=node"
-UPGRADE = "helm upgrade peat-gateway chart/peat-gateway --reset-then-reuse-values"
+# As in the manual, a `--set` lasts only until the next upgrade. `Release.keep` makes a value last.
+UPGRADE = "helm upgrade --install peat-gateway chart/peat-gateway --values values.yaml"
 
 
-def manual_blocks():
-    """Returns the manual's shell blocks, keyed by heading and index within that section."""
+def manual_blocks(language: str = "sh") -> dict[tuple[str, int], str]:
+    """Returns the manual's blocks in one language, keyed by heading and index within that section."""
     sections = re.split(r"^##+ (.*)\n", MANUAL.read_text() + ROLLOUTS.read_text(), flags=re.M)
     return {(heading, number): block
             for heading, text in zip(sections[1::2], sections[2::2])
-            for number, block in enumerate(re.findall(r"^```sh\n(.*?)^```", text, re.M | re.S))}
+            for number, block in enumerate(re.findall(rf"^```{language}\n(.*?)^```", text, re.M | re.S))}
+
+
+def example(heading: str, block: int = 0) -> dict:
+    """Returns the values in a YAML block of the manual."""
+    return yaml.safe_load(manual_blocks("yaml")[heading, block])
+
+
+def merged(values: dict, changes: dict) -> dict:
+    """Returns `values` with `changes`, as an operator would edit the file. None removes a key."""
+    result = dict(values)
+    for key, change in changes.items():
+        if change is None:
+            result.pop(key, None)
+        else:
+            result[key] = merged(result.get(key, {}), change) if isinstance(change, dict) else change
+    return result
 
 
 class Release(Machines):
@@ -30,6 +50,34 @@ class Release(Machines):
         self.binary = binary
         self.blocks = manual_blocks()
         self.blocks_not_run = set(self.blocks)
+        self.initial_values = yaml.safe_load((root / "values.yaml").read_text())
+
+    def keep(self, changes: dict, folder: str = ".") -> None:
+        """Edits values.yaml, so that every later upgrade has these values. None removes a key."""
+        file = self.root / folder / "values.yaml"
+        file.write_text(yaml.safe_dump(merged(yaml.safe_load(file.read_text()), changes)))
+
+    def reset_values(self) -> None:
+        """Removes everything that scenarios have added to values.yaml, for a new installation."""
+        (self.root / "values.yaml").write_text(yaml.safe_dump(self.initial_values))
+
+    @contextmanager
+    def second_release(self, namespace: str, values: dict) -> Iterator[str]:
+        """Prepares a namespace and a folder of that name, with a values.yaml for one small pod, and deletes the namespace.
+
+        Yields shell commands after which the manual's blocks and UPGRADE apply to that namespace.
+        """
+        folder = self.root / namespace
+        folder.mkdir()
+        (folder / "chart").symlink_to(self.root / "chart")
+        small = merged(self.initial_values, {"replicas": 1, "resources": {"requests": {"cpu": "100m"}}})
+        (folder / "values.yaml").write_text(yaml.safe_dump(merged(small, values)))
+        enter = f"cd {folder}; export KUBECONFIG={folder}/kubeconfig"
+        self.shell(f"cp kubeconfig {folder}; {enter}; kubectl config set-context --current --namespace {namespace}\n"
+                   f"kubectl create namespace {namespace}\n"
+                   f"kubectl label namespace {namespace} pod-security.kubernetes.io/enforce=restricted")
+        yield enter
+        self.shell(f"kubectl delete namespace {namespace} --wait=false")
 
     def manual(self, heading, block=0, before="", **options):
         """Runs a block of the manual verbatim. `before` sets the variables that the manual leaves to the reader."""

@@ -31,6 +31,7 @@ NAME = {"type": "string", "pattern": "^([a-z]([-a-z0-9]*[a-z0-9])?)?$", "not": {
 IP_FAMILY_POLICY = {"enum": ["SingleStack", "PreferDualStack", "RequireDualStack"]}
 IP_FAMILIES = {"type": "array", "items": {"enum": ["IPv4", "IPv6"]}, "uniqueItems": True}
 CONTAINERS = {"type": "array", "items": {"type": "object", "required": ["name", "image"]}}
+RESOURCES = closed({"requests": {"type": "object"}, "limits": {"type": "object"}})
 PROBE = closed({"initialDelaySeconds": between(0, 3600), "periodSeconds": between(1, 3600), "timeoutSeconds": between(1, 3600),
                 "failureThreshold": between(1, 100_000)})
 # Values of the single-node gateway's chart. The schema lets them through, so that a template can explain the migration.
@@ -67,8 +68,11 @@ RULES = {
     "import.args": TEXTS,
     "spread": {"enum": ["required", "preferred"]},
     "bindAddress": {"enum": ["0.0.0.0", "[::]"]},
-    "resources": closed({"requests": {"type": "object"}, "limits": {"type": "object"}}),
+    "resources": RESOURCES,
+    "jobs.resources": RESOURCES,
+    "import.resources": RESOURCES,
     "podSecurityContext": {"type": "object"},
+    "securityContext": {"type": "object"},
     "nameOverride": NAME,
     "fullnameOverride": NAME,
     # Helm passes `global` to every subchart, so it may have any other key.

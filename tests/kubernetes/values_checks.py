@@ -219,7 +219,7 @@ class UsualValues(unittest.TestCase):
                                  ({"cpu": "2", "memory": "2.5Gi"}, default)]:
             self.assertEqual(requests(render({"resources": {"limits": limits}})), expected)
         for pod in of_kind(self.default, "Pod"):
-            self.assertEqual(pod["spec"]["containers"][0]["resources"]["requests"], {"cpu": "250m", "memory": "512Mi"})
+            self.assertEqual(pod["spec"]["containers"][0]["resources"]["requests"], {"cpu": "100m", "memory": "128Mi"})
 
     def test_a_low_memory_limit_does_not_block_an_upgrade(self):
         self.assertIn('"memory":"256Mi"', template({"resources": {"limits": {"memory": "256Mi"}}}, flags=["--is-upgrade"]))

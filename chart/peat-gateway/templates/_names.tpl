@@ -65,26 +65,6 @@ distinct if they differ only at the end.
 {{- toYaml $all }}
 {{- end }}
 
-{{- define "peat.releaseLabels" -}}
-app.kubernetes.io/name: {{ include "peat.appName" . }}
-app.kubernetes.io/instance: {{ quote .Release.Name }}
-{{- end }}
-
-{{- define "peat.nodeLabels" -}}
-{{ include "peat.releaseLabels" . }}
-app.kubernetes.io/component: node
-{{- end }}
-
-{{/* The namespace and common labels. The caller may append more labels. */}}
-{{- define "peat.metadata" -}}
-namespace: {{ quote .Release.Namespace }}
-labels:
-  {{- include "peat.releaseLabels" . | nindent 2 }}
-  app.kubernetes.io/version: {{ quote .Chart.AppVersion }}
-  app.kubernetes.io/managed-by: {{ .Release.Service }}
-  helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimAll "-._" }}
-{{- end }}
-
 {{/* Claims and Secrets are found by name, so a renamed release would start as an empty cluster with a new key. */}}
 {{- define "peat.renameGuard" -}}
 {{- $wanted := list (include "peat.name" .) (include "peat.appName" .) }}

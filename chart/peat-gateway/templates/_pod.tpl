@@ -2,7 +2,7 @@
 {{- define "peat.pod" -}}
 enableServiceLinks: false
 securityContext: {{ include "peat.podSecurityContext" . }}
-imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+imagePullSecrets: {{ include "peat.pullSecrets" . }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 {{- with .Values.dnsConfig }}
@@ -20,18 +20,22 @@ affinity: {nodeAffinity: {{ toJson . }}}
 image: {{ include "peat.image" (list $ (print .repository (regexMatch "[:@][^/]*$" .repository | ternary "" $version))) | quote }}
 imagePullPolicy: {{ .pullPolicy }}
 {{- end }}
-resources: {{ include "peat.resources" (list . dict) }}
+resources: {{ include "peat.resources" .Values.resources }}
 terminationMessagePolicy: FallbackToLogsOnError
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+{{- $restricted := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+securityContext: {{ mergeOverwrite $restricted (.Values.securityContext | default dict) | toJson }}
 {{- end }}
 
-{{/* A container that only calls an API. It must fit beside the gateway's pods, so it doesn't request as much. */}}
-{{- define "peat.clientContainer" -}}
-{{- $resources := include "peat.resources" (list . (dict "cpu" "250m" "memory" "512Mi")) | fromJson }}
-{{- set (include "peat.container" . | fromYaml) "resources" $resources | toYaml }}
+{{/* image.pullSecrets and global.imagePullSecrets, as JSON. Charts write the latter as names, or as {name: …}. */}}
+{{- define "peat.pullSecrets" -}}
+{{- $secrets := .Values.image.pullSecrets | default list }}
+{{- $shared := get (.Values.global | default dict) "imagePullSecrets" }}
+{{- range kindIs "slice" $shared | ternary $shared (list $shared) }}
+{{- $name := . }}
+{{- if kindIs "map" . }}{{ $name = .name }}{{ end }}
+{{- if and $name (kindIs "string" $name) }}{{ $secrets = append $secrets (dict "name" $name) }}{{ end }}
+{{- end }}
+{{- uniq $secrets | toJson }}
 {{- end }}
 
 {{/* Applies global.imageRegistry. Arguments: the root context and an image reference. */}}

@@ -63,7 +63,7 @@ annotations:
 {{- $name := include "peat.name" . }}
 {{- $job := .Values.secretsJob | default dict }}
 {{- $args := concat (list "init-secrets" (printf "--stateful-set=%s" $name) "--kubernetes-url=https://kubernetes.default.svc") (include "peat.secretsJobArgs" . | fromJsonArray) }}
-{{- range $key, $value := include "peat.releaseLabels" . | fromYaml }}
+{{- range $key, $value := merge (include "peat.releaseLabels" . | fromYaml) (include "peat.commonLabels" . | fromJson) }}
 {{- $args = append $args (printf "--label=%s=%v" $key $value) }}
 {{- end }}
 {{- /* Uninstalling an earlier version of the chart kept the key and the volumes, but deleted the CAs. */}}
@@ -71,23 +71,9 @@ annotations:
 {{- if or $job.allowNewCA $isReinstall }}
 {{- $args = append $args "--allow-new-ca" }}
 {{- end }}
-{{- $container := include "peat.clientContainer" . | fromYaml -}}
-metadata:
-  labels: {{- include "peat.releaseLabels" . | nindent 4 }}
-    app.kubernetes.io/component: secrets
-  {{- /* A service mesh's sidecar would keep the Job from completing. UDS has none, and its policy denies the opt-out. */}}
-  {{- if not .Values.uds.enabled }}
-    sidecar.istio.io/inject: "false"
-  annotations: {linkerd.io/inject: disabled}
-  {{- end }}
-spec:
-  {{- include "peat.pod" . | nindent 2 }}
-  restartPolicy: Never
-  serviceAccountName: {{ $job.serviceAccountName | default (printf "%s-secrets" $name) | quote }}
-  automountServiceAccountToken: true
-  containers:
-    - name: secrets
-      {{- with $job.image }}{{ $_ := set $container "image" (include "peat.image" (list $ .)) }}{{ end }}
-      {{- toYaml $container | nindent 6 }}
-      args: {{- toYaml $args | nindent 8 }}
+{{- $container := dict "name" "secrets" "args" $args }}
+{{- with $job.image }}{{ $_ := set $container "image" (include "peat.image" (list $ .)) }}{{ end }}
+{{- $account := $job.serviceAccountName | default (printf "%s-secrets" $name) }}
+{{- $spec := dict "serviceAccountName" $account "automountServiceAccountToken" true "containers" (list $container) }}
+{{- include "peat.jobPod" (dict "root" . "component" "secrets" "spec" (toYaml $spec)) }}
 {{- end }}

@@ -4,8 +4,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ include "peat.name" $ }}
-  {{- include "peat.metadata" $ | nindent 2 }}
-    {{- with $monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+  {{- include "peat.metadataWith" (list $ $monitoring.labels) | nindent 2 }}
 spec:
   selector:
     matchLabels: {{- include "peat.releaseLabels" . | nindent 6 }}
@@ -31,8 +30,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ include "peat.name" $ }}
-  {{- include "peat.metadata" $ | nindent 2 }}
-    {{- with $monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+  {{- include "peat.metadataWith" (list $ $monitoring.labels) | nindent 2 }}
 spec:
   {{- $rules := .Files.Get "files/alerts.yaml" | replace "SCOPE" $scope | replace "REPLICAS" (toString .Values.replicas) }}
   {{- $runbook := default "docs/operations/monitoring.md" $monitoring.runbookUrl | trim }}
@@ -48,8 +46,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "peat.name" $ }}-dashboard
-  {{- include "peat.metadata" $ | nindent 2 }}
-    grafana_dashboard: "1"
+  {{- include "peat.metadataWith" (list $ (dict "grafana_dashboard" "1")) | nindent 2 }}
 data:
   peat-gateway.json: {{ .Files.Get "files/dashboard.json" | quote }}
 {{- end }}

@@ -63,7 +63,7 @@ metadata:
   {{- include "peat.secretsHook" (list . -10) | nindent 2 }}
 spec:
   podSelector:
-    matchLabels: {{ toJson ($pod | fromYaml).metadata.labels }}
+    matchLabels: {{- include "peat.componentLabels" (list . "secrets") | nindent 6 }}
   policyTypes: [Ingress{{ if or $egress .Values.uds.enabled }}, Egress{{ end }}]
   {{- if or $egress .Values.uds.enabled }}
   egress:

@@ -79,7 +79,8 @@ kind: Service
 metadata:
   name: {{ include "peat.proxyService" . }}
   namespace: {{ quote .Values.trustedProxy.namespace }}
-  labels: {{- include "peat.releaseLabels" . | nindent 4 }}
+  {{- $labels := merge (include "peat.releaseLabels" . | fromYaml) (include "peat.commonLabels" . | fromJson) }}
+  labels: {{- toYaml $labels | nindent 4 }}
 spec:
   clusterIP: None
   # A proxy may connect from either of its addresses.

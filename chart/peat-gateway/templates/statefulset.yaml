@@ -24,7 +24,7 @@ spec:
     matchLabels: {{- include "peat.nodeLabels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- merge (include "peat.nodeLabels" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      labels: {{- include "peat.podLabels" (list . (include "peat.nodeLabels" . | fromYaml)) | fromJson | toYaml | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{ toJson . }}
       {{- end }}

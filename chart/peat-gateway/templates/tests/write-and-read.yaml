@@ -2,7 +2,6 @@
 {{- define "peat.testStep" }}
 {{- $root := first . -}}
 - name: {{ index . 1 }}
-  {{- include "peat.clientContainer" $root | nindent 2 }}
   args: {{ splitList " " (last .) | toJson }}
   env:
     - name: RUN
@@ -11,30 +10,33 @@
   volumeMounts:
     - {name: secrets, mountPath: /etc/peat-gateway, readOnly: true}
 {{- end }}
+
+{{- define "peat.testSpec" }}
+# A network policy may not take effect for a new pod until after its first attempt.
+restartPolicy: OnFailure
+activeDeadlineSeconds: 180
+serviceAccountName: {{ include "peat.serviceAccount" . }}
+# Init containers run sequentially, so the test doesn't need a shell in the image.
+initContainers:
+  {{- include "peat.testStep" (list . "write" "org create test-$(RUN) --display-name helm-test") | nindent 2 }}
+  {{- include "peat.testStep" (list . "read" "org get test-$(RUN)") | nindent 2 }}
+containers:
+  {{- include "peat.testStep" (list . "delete" "org delete test-$(RUN)") | nindent 2 }}
+volumes:
+  {{- include "peat.clientVolume" . | nindent 2 }}
+{{- end }}
+
 {{- /* Only a cluster reports kinds. `kubectl apply` would run this pod immediately, and fail to apply it a second time. */}}
 {{- if .Capabilities.APIVersions.Has "v1/Pod" }}
+{{- $pod := include "peat.jobPod" (dict "root" . "component" "test" "spec" (include "peat.testSpec" .)) | fromYaml }}
 apiVersion: v1
 kind: Pod
 metadata:
   name: {{ include "peat.name" $ }}-test
-  {{- include "peat.metadata" $ | nindent 2 }}
-    app.kubernetes.io/component: test
+  {{- include "peat.metadataWith" (list $ $pod.metadata.labels) | nindent 2 }}
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-spec:
-  {{- include "peat.pod" . | nindent 2 }}
-  # A network policy may not take effect for a new pod until after its first attempt.
-  restartPolicy: OnFailure
-  activeDeadlineSeconds: 180
-  serviceAccountName: {{ include "peat.serviceAccount" . }}
-  automountServiceAccountToken: false
-  # Init containers run sequentially, so the test doesn't need a shell in the image.
-  initContainers:
-    {{- include "peat.testStep" (list . "write" "org create test-$(RUN) --display-name helm-test") | nindent 4 }}
-    {{- include "peat.testStep" (list . "read" "org get test-$(RUN)") | nindent 4 }}
-  containers:
-    {{- include "peat.testStep" (list . "delete" "org delete test-$(RUN)") | nindent 4 }}
-  volumes:
-    {{- include "peat.clientVolume" . | nindent 4 }}
+    {{- with $pod.metadata.annotations }}{{ toYaml . | nindent 4 }}{{ end }}
+spec: {{- toYaml $pod.spec | nindent 2 }}
 {{- end }}

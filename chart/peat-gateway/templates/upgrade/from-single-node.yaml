@@ -52,14 +52,6 @@ spec:
   {{- $labels := dict "peat-gateway/never-upgrade-the-single-node-gateway" "see-docs-operations-migrate.md" }}
   selector:
     matchLabels: {{ toJson $labels }}
-  template:
-    metadata:
-      labels: {{ toJson $labels }}
-    spec:
-      {{- include "peat.pod" . | nindent 6 }}
-      automountServiceAccountToken: false
-      containers:
-        - name: none
-          {{- include "peat.clientContainer" . | nindent 10 }}
-          args: [--version]
+  {{- $spec := dict "restartPolicy" "Always" "containers" (list (dict "name" "none" "args" (list "--version"))) | toYaml }}
+  template: {{- include "peat.jobPod" (dict "root" . "component" "upgrade-guard" "spec" $spec "labels" $labels) | nindent 4 }}
 {{- end }}
