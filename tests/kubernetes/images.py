@@ -30,6 +30,7 @@ def store(root):
 def build(root, binaries):
     """Writes image archives to `root`/images: the gateway for each tag in `binaries`, and busybox for sandboxes and probes.
 
+    The gateway's images are the variant without a shell, so a template or a runbook that needs another program fails.
     Each stripped binary is kept in `root`, named after its tag.
     """
     (root / "images").mkdir()
@@ -51,9 +52,9 @@ def build(root, binaries):
     from_scratch("localhost/busybox:1", shutil.which("busybox"), "--entrypoint", '["/busybox", "sleep", "2147483647"]')
     export("localhost/busybox:1", "busybox")
     base = "localhost/base:1"
-    from_scratch(base, os.environ["IMAGE_BASE"], "--env", "PATH=/usr/local/bin:/usr/bin")
+    from_scratch(base, os.environ["IMAGE_BASE"], "--env", "PATH=/usr/local/bin:/usr/bin:/bin")
     for tag, binary in binaries.items():
         run("strip", "-o", root / tag, binary)
         offline(".ci/lib/image", root / tag, f"{REPOSITORY}:{tag}", "--pull=never", "--isolation=chroot",
-                f"--build-context=base=docker-image://{base}")
+                "--target=distroless", f"--build-context=base=docker-image://{base}")
         export(f"{REPOSITORY}:{tag}", tag)
