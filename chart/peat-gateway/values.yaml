@@ -1,5 +1,8 @@
 # docs/operations/kubernetes.md explains these values with examples.
 
+# For a parent chart's `condition: peat-gateway.enabled`; this chart doesn't read it. A default would override `tags`.
+# enabled: true
+
 # Number of gateway nodes: 1, 3, 5, 7 or 9. 0 stops the cluster but keeps its membership and volumes.
 replicas: 3
 
@@ -16,6 +19,8 @@ global:
   imageRegistry: ""
   # Added to image.pullSecrets. Each is a name, or {name: my-secret}.
   imagePullSecrets: []
+  # The default of persistence.storageClass for a new release (see docs/reference/kubernetes.md#storage-class).
+  storageClass: ""
 
 image:
   # If this includes a tag or a digest, `tag` and `digest` are ignored.
@@ -56,7 +61,7 @@ tls:
     source: chart
     issuerRef: {}
     secretName: ""
-    # DNS names to include in addition to those of the Service and the pods.
+    # DNS names or IP addresses to include besides those of the Service, the pods and settings.PEAT_PUBLIC_URL.
     dnsNames: []
 # The cluster's DNS domain, for the fully qualified names in the API's certificate.
 clusterDomain: cluster.local
@@ -81,9 +86,12 @@ secretsJob:
 
 # PEAT_GATEWAY_DATA_DIR: one volume per pod. Kubernetes rejects changes to these values in a running StatefulSet.
 persistence:
+  # To raise it, see docs/operations/kubernetes.md#grow-the-volumes.
   size: 10Gi
-  # If empty, the cluster's default storage class is used.
+  # If empty, global.storageClass or else the cluster's default storage class is used.
   storageClass: ""
+  # Applies global.storageClass under Argo CD and `helm template` too, which can't tell whether a release is new.
+  forceGlobalStorageClass: false
   # Labels and annotations of each pod's claims, including the one for file sinks.
   labels: {}
   annotations: {}
@@ -114,6 +122,10 @@ backups:
 service:
   type: ClusterIP
   port: 8080
+  # If the type is NodePort or LoadBalancer: the port on every machine. With 0, Kubernetes chooses one.
+  nodePort: 0
+  # Local preserves the clients' addresses for networkPolicy.apiFrom and the audit log. If empty, it is Cluster.
+  externalTrafficPolicy: ""
   # Applies if bindAddress is "[::]". Use SingleStack for a load balancer that supports only one family.
   ipFamilyPolicy: PreferDualStack
   # IPv4, IPv6 or both, with the primary family first. If empty, the cluster's families are used.
@@ -176,7 +188,8 @@ httpRoute:
 
 networkPolicy:
   enabled: true
-  # Sources allowed to reach the API, in addition to trustedProxy and the chart's own pods. Add Prometheus's namespace.
+  # Sources allowed to reach the API, in addition to trustedProxy and the chart's own pods. Add Prometheus's namespace,
+  # and an ipBlock for the clients of a load balancer or a node port.
   apiFrom:
     - podSelector: {}
   # Sources allowed to reach the mesh ports. If empty, all sources are allowed.
@@ -187,6 +200,8 @@ networkPolicy:
 
 monitoring:
   serviceMonitor: false
+  # The ServiceMonitor's scrape interval, such as 30s. If empty, Prometheus's default applies.
+  interval: ""
   alerts: false
   dashboard: false
   # A token that can read metrics, as {name: my-secret, key: token}. Without it, alerts name no sinks or formations.
@@ -290,6 +305,8 @@ tolerations: []
 priorityClassName: ""
 # Environment variables that are not gateway settings, such as AWS_REGION or HTTPS_PROXY.
 extraEnv: []
+# ConfigMaps and Secrets whose keys become variables, as {secretRef: {name: my-secret}}. All other values take precedence.
+envFrom: []
 extraVolumes: []
 extraVolumeMounts: []
 # Sidecars and init containers of the gateway's pods. They can mount extraVolumes.

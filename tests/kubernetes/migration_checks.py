@@ -16,7 +16,7 @@ from schema import CHART, SINGLE_NODE
 PAGE = "docs/operations/migrate.md"
 KINDS = {"/api/v1": ["ServiceAccount", "PersistentVolumeClaim", "Secret", "Service", "ConfigMap", "Pod"],
          "/apis/apps/v1": ["Deployment", "StatefulSet"],
-         "/apis/networking.k8s.io/v1": ["NetworkPolicy"], "/apis/policy/v1": ["PodDisruptionBudget"],
+         "/apis/batch/v1": ["Job"], "/apis/networking.k8s.io/v1": ["NetworkPolicy"], "/apis/policy/v1": ["PodDisruptionBudget"],
          "/apis/rbac.authorization.k8s.io/v1": ["Role", "RoleBinding"]}
 
 
@@ -26,7 +26,7 @@ def template(values, *flags, chart=CHART, **options):
 
 
 def of_kind(rendered, kind):
-    return [found for found in yaml.safe_load_all(rendered) if found and found["kind"] == kind]
+    return [found for found in yaml.load_all(rendered, yaml.CSafeLoader) if found and found["kind"] == kind]
 
 
 def item(kind, name, release="peat-gateway", labels=None):
@@ -59,11 +59,13 @@ def api_response(path, objects):
     return None
 
 
-def upgrade(objects, **options):
-    """Renders an upgrade with default values, as `--reset-values` does, against a mock of the Kubernetes API."""
+def upgrade(objects, values=None, is_installed=True, **options):
+    """Renders an upgrade, or else an installation into a namespace that doesn't exist yet, against a mock of the Kubernetes API."""
+    flags = ["--is-upgrade"] if is_installed else []
+
     class Api(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
-            found = api_response(self.path.split("?")[0], [item("ServiceAccount", "default", release=""), *objects])
+            found = api_response(self.path.split("?")[0], objects)
             self.send_response(200 if found else 404)
             self.send_header("content-type", "application/json")
             self.end_headers()
@@ -73,9 +75,9 @@ def upgrade(objects, **options):
             pass
 
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Api) as server, tempfile.TemporaryDirectory() as cache:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         try:
-            return template({}, "--is-upgrade", "--dry-run=server", "--disable-openapi-validation",
+            return template(values or {}, *flags, "--dry-run=server", "--disable-openapi-validation",
                             f"--kube-apiserver=http://127.0.0.1:{server.server_port}",
                             env={"PATH": str(Path(shutil.which("helm")).parent), "HOME": cache}, **options)
         finally:
@@ -103,13 +105,18 @@ class Migration(unittest.TestCase):
         for kind, name in [("Deployment", "peat-gateway"), ("PersistentVolumeClaim", "renamed-data")]:
             self.assertIn(f"the {kind} {name} of the single-node", upgrade([item(kind, name, labels=old)], fails=True))
         ours = item("Deployment", "peat-gateway", labels=of_kind(template({}), "Deployment")[0]["metadata"]["labels"])
-        beside = upgrade([item("PersistentVolumeClaim", "old-data", release="old", labels=old), ours])
+        sibling = item("Deployment", "database", labels={"helm.sh/chart": "database-1.0.0"})
+        beside = upgrade([item("PersistentVolumeClaim", "old-data", release="old", labels=old), ours, sibling])
         self.assertEqual((len(of_kind(beside, "StatefulSet")), of_kind(beside, "Deployment")), (1, []))
+
+    def test_helm_installs_no_idle_deployment_even_into_a_new_namespace(self):
+        self.assertEqual(of_kind(upgrade([], is_installed=False), "Deployment"), [])
 
     def test_without_lookups_an_idle_deployment_conflicts_with_the_old_one_before_pruning(self):
         [guard] = of_kind(template({}), "Deployment")
         self.assertEqual((guard["metadata"]["name"], guard["spec"]["replicas"]), ("peat-gateway", 0))
         self.assertEqual(guard["metadata"]["annotations"]["argocd.argoproj.io/sync-wave"], "-1")
+        self.assertIn("Never runs a pod", guard["metadata"]["annotations"]["kubernetes.io/description"])
         self.assertNotIn("app.kubernetes.io/name", guard["spec"]["selector"]["matchLabels"])
         # Both charts have these values, and the old one shortens names differently.
         for values, name in [({"nameOverride": "hub"}, "peat-gateway-hub"), ({"fullnameOverride": "x" * 70}, "x" * 63)]:

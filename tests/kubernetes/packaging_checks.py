@@ -12,7 +12,9 @@ import yaml
 
 import schema
 from backup_checks import Backups
+from exposure_checks import Exposure
 from gitops_checks import GitOps
+from governance_checks import ExistingReleases, Governance
 from machines import run
 from migration_checks import Migration  # unittest runs the test cases that it finds in this module.
 from monitoring_checks import Monitoring
@@ -21,6 +23,7 @@ from rollout_checks import Rollouts
 from schema import CHART
 from uds_checks import UDS, Uds
 from values_checks import UsualValues
+from zarf_checks import Zarf
 
 PUBLIC = {"settings": {"PEAT_PUBLIC_URL": "https://peat.example"}}
 
@@ -110,7 +113,7 @@ class Chart(unittest.TestCase):
         self.assertEqual(found["PEAT_MESH_NODE_NAME"], 'a: "b", $$(HOME)')
 
     def test_the_examples_set_only_variables_that_the_gateway_knows(self):
-        examples = map(yaml.safe_load, re.findall(r"^```yaml\n(.*?)^```", MANUAL.read_text(), re.M | re.S))
+        examples = map(yaml.safe_load, re.findall(r"^```yaml\n(.*?)^```", MANUAL.read_text() + (CHART / "README.md").read_text(), re.M | re.S))
         for values in [UDS, *examples]:
             self.assertLessEqual({name.removesuffix("_FILE") for name in variables(values)}, {*schema.declared_settings(), "SSL_CERT_DIR"})
 

@@ -32,6 +32,9 @@ IP_FAMILY_POLICY = {"enum": ["SingleStack", "PreferDualStack", "RequireDualStack
 IP_FAMILIES = {"type": "array", "items": {"enum": ["IPv4", "IPv6"]}, "uniqueItems": True}
 CONTAINERS = {"type": "array", "items": {"type": "object", "required": ["name", "image"]}}
 RESOURCES = closed({"requests": {"type": "object"}, "limits": {"type": "object"}})
+ENV_REFERENCE = closed({"name": TEXT | {"minLength": 1}, "optional": {"type": "boolean"}}, required=["name"])
+ENV_SOURCE = closed({"prefix": TEXT, "configMapRef": ENV_REFERENCE, "secretRef": ENV_REFERENCE},
+                    oneOf=[{"required": ["configMapRef"]}, {"required": ["secretRef"]}])
 PROBE = closed({"initialDelaySeconds": between(0, 3600), "periodSeconds": between(1, 3600), "timeoutSeconds": between(1, 3600),
                 "failureThreshold": between(1, 100_000)})
 # Values of the single-node gateway's chart. The schema lets them through, so that a template can explain the migration.
@@ -52,6 +55,8 @@ RULES = {
     "clusterDomain": {"type": "string", "pattern": r"^[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*\.?$"},
     "service.type": SERVICE_TYPE,
     "service.port": between(1, 65535),
+    "service.nodePort": between(0, 65535),
+    "service.externalTrafficPolicy": {"enum": ["", "Cluster", "Local"]},
     "mesh.port": between(1024, 65535),
     "mesh.formations": between(1, 100),
     "mesh.advertise": ADDRESSES,
@@ -59,6 +64,8 @@ RULES = {
     "mesh.sharedAdvertise": ADDRESSES,
     "mesh.service.type": SERVICE_TYPE,
     "mesh.service.externalTrafficPolicy": {"enum": ["Cluster", "Local"]},
+    "monitoring.interval": {"type": "string", "pattern": "^([0-9]+h)?([0-9]+m)?([0-9]+s)?([0-9]+ms)?$"},
+    "envFrom": {"type": "array", "items": ENV_SOURCE},
     "monitoring.tokenSecret": SECRET_KEY,
     "backups.url": {"type": "string", "pattern": "^(s3://[^$@]+)?$"},
     "maintenance.ordinal": between(0, 8),
@@ -133,6 +140,7 @@ def describe(default, path, rules):
 
 def render():
     schema = describe(yaml.safe_load((CHART / "values.yaml").read_text()), "", RULES | setting_rules())
+    schema["properties"]["enabled"] = {"type": "boolean", "description": "For a parent chart's condition"}
     for group, keys in SINGLE_NODE.items():
         parent = schema["properties"][group] if group else schema
         parent["properties"] |= dict.fromkeys(keys, {"description": "Rejected: see docs/operations/migrate.md"})

@@ -3,6 +3,8 @@
 {{- $name := include "peat.name" . }}
 {{- $replicas := int .Values.replicas }}
 {{- include "peat.renameGuard" . }}
+{{- include "peat.claimGuard" . }}
+{{- include "peat.envFromGuard" . }}
 {{- include "peat.rolloutGuard" . }}
 {{- if and (not $replicas) (eq (get (.Values.persistentVolumeClaimRetentionPolicy | default dict) "whenScaled") "Delete") }}
 {{- fail "scaling to 0 would delete every data volume: set persistentVolumeClaimRetentionPolicy.whenScaled to Retain" }}
@@ -24,11 +26,6 @@
 {{- end }}
 
 {{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- with dig "spec" "volumeClaimTemplates" list $installed }}
-{{- if ne (len .) (empty $.Values.fileSinks.size | ternary 1 2) }}
-{{- fail (printf "Kubernetes can't add or remove a StatefulSet's volumes, as this change to fileSinks.size would: first run `kubectl delete statefulset %s --cascade=orphan`, which leaves the pods running" $name) }}
-{{- end }}
-{{- end }}
 {{- $running := dig "spec" "replicas" 0 $installed | int }}
 {{- if and $replicas $running (ne $replicas $running) }}
 {{- if not .Values.followStatefulSet }}
@@ -68,9 +65,30 @@
 {{- fail "backups: url and claimName can't be used together: set only one" }}
 {{- end }}
 {{- if and .Values.backups.url (not (or .Values.secretSettings.PEAT_KEK $settings.PEAT_VAULT_ADDR $settings.PEAT_KMS_KEY_ARN)) }}
-{{- fail "a key that the chart generates is lost with the site, and the backups with it: keep a copy elsewhere and name its Secret in secretSettings.PEAT_KEK, or use Vault or AWS KMS" }}
+{{- fail "a key that the chart generates is lost with the site, and the backups with it: keep a copy elsewhere and name its Secret in secretSettings.PEAT_KEK, or configure Vault or AWS KMS in settings" }}
 {{- end }}
 {{- if and .Values.maintenance.args $replicas }}
-{{- fail "maintenance requires a stopped cluster: set replicas to 0, or maintenance.args to []" }}
+{{- fail "maintenance requires a stopped cluster: set replicas to 0 in the same command, or remove maintenance.args" }}
+{{- end }}
+{{- end }}
+
+{{/*
+Rejects a variable in envFrom that the chart sets itself, or that conflicts with one. Without cluster access, the chart's
+variable takes precedence, and the gateway exits on a conflict.
+*/}}
+{{- define "peat.envFromGuard" -}}
+{{- range $source := .Values.envFrom }}
+{{- $reserved := list "PEAT_NODE_NAME" "PEAT_JOIN" "PEAT_INITIAL_PEERS" "PEAT_DISCOVER" "PEAT_EXPECT" "PEAT_BOOTSTRAP" }}
+{{- $reserved = concat $reserved (include "peat.derivedSettings" $ | fromYaml | keys) }}
+{{- $kind := hasKey $source "secretRef" | ternary "Secret" "ConfigMap" }}
+{{- $name := ($source.secretRef | default $source.configMapRef).name }}
+{{- range $key, $_ := (lookup "v1" $kind $.Release.Namespace $name).data }}
+{{- $variable := print ($source.prefix | default "") $key }}
+{{- if has (printf "%s_FILE" $variable) $reserved }}
+{{- fail (printf "envFrom: the %s %s sets %s, which the chart mounts as a file: remove it there, and name your own value in secretSettings" $kind $name $variable) }}
+{{- else if has $variable $reserved }}
+{{- fail (printf "envFrom: the %s %s sets %s, which the chart derives from other values: remove it there" $kind $name $variable) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -3,6 +3,12 @@ What depends on the cluster: scheduling, OpenShift and IP families. `helm upgrad
 values that the previous chart lacked, so each of them may be missing.
 */}}
 
+{{/*
+Whether `lookup` sees a cluster, which it doesn't under Argo CD and `helm template`. A cluster returns a list even if it
+is empty, or if Helm has yet to create the namespace.
+*/}}
+{{- define "peat.seesCluster" }}{{ if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}yes{{ end }}{{ end }}
+
 {{/* Other charts in the same release may share the switch as global.openshift.enabled. */}}
 {{- define "peat.openshift" -}}
 {{- $switch := get (.Values.global | default dict) "openshift" }}

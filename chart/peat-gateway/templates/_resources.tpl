@@ -1,4 +1,4 @@
-{{/* CPU, memory and volumes of the pods. */}}
+{{/* CPU and memory of the pods. */}}
 
 {{/* Converts a Kubernetes quantity, such as 250m or 2Gi, to a number. */}}
 {{- define "peat.quantity" -}}
@@ -49,33 +49,5 @@ quota. A quota rejects a container that omits one of its resources, so this sets
 {{- if lt (include "peat.quantity" . | float64) (include "peat.quantity" "512Mi" | float64) -}}
 a node can run out of memory with a limit of {{ . }}, even while it only catches up: set resources.limits.memory to 512Mi or more
 {{- end }}
-{{- end }}
-{{- end }}
-
-{{/* The claim templates. They are immutable, so the values of every release must keep rendering the same ones. */}}
-{{- define "peat.claimTemplates" -}}
-{{- $data := .Values.persistence }}
-{{- $claims := dict "data" $data }}
-{{- with .Values.fileSinks }}
-{{- if .size }}{{ $_ := set $claims "sinks" (dict "size" .size "storageClass" (.storageClass | default $data.storageClass)) }}{{ end }}
-{{- end }}
-{{- range $name, $claim := $claims }}
-- apiVersion: v1
-  kind: PersistentVolumeClaim
-  metadata:
-    name: {{ $name }}
-    {{- with $data.labels }}
-    labels: {{ toJson . }}
-    {{- end }}
-    {{- with $data.annotations }}
-    annotations: {{ toJson . }}
-    {{- end }}
-  spec:
-    accessModes: [ReadWriteOnce]
-    {{- with $claim.storageClass }}
-    storageClassName: {{ quote . }}
-    {{- end }}
-    resources:
-      requests: {storage: {{ quote $claim.size }}}
 {{- end }}
 {{- end }}

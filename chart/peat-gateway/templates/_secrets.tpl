@@ -1,4 +1,25 @@
-{{/* The DNS names of the certificates, as YAML with the keys `peer` and `api`. */}}
+{{/* The host of PEAT_PUBLIC_URL, if the API's certificate should and can have it. */}}
+{{- define "peat.certifiedHost" -}}
+{{- /* A proxy has its own certificate, and an issuer that is limited to internal names would stop renewing this one. */}}
+{{- $hasProxy := or .Values.ingress.enabled .Values.httpRoute.enabled .Values.trustedProxy.namespace }}
+{{- if not (and $hasProxy (eq .Values.tls.api.source "certManager")) }}
+{{- $url := .Values.settings.PEAT_PUBLIC_URL | default "" | trim | lower }}
+{{- $pattern := `^https?://([a-z0-9_.-]+|\[[0-9a-f:.]+\])(:[0-9]*)?(/.*)?$` }}
+{{- if regexMatch $pattern $url }}{{ regexReplaceAll $pattern $url "${1}" | trimAll "[]." }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Splits a list of hosts into `dnsNames` and `ipAddresses`, as JSON. */}}
+{{- define "peat.splitHosts" -}}
+{{- $hosts := dict "dnsNames" list "ipAddresses" list }}
+{{- range . }}
+{{- $kind := regexMatch "^[0-9]+([.][0-9]+){3}$|:" . | ternary "ipAddresses" "dnsNames" }}
+{{- $_ := set $hosts $kind (append (get $hosts $kind) .) }}
+{{- end }}
+{{- toJson $hosts }}
+{{- end }}
+
+{{/* The names and addresses in the certificates, as YAML with the keys `peer` and `api`. */}}
 {{- define "peat.certificateNames" -}}
 {{- $name := include "peat.name" . }}
 {{- $peers := include "peat.peersHost" . }}
@@ -10,7 +31,7 @@
 {{- if not (hasPrefix "*" .) }}{{ $api = append $api . }}{{ end }}
 {{- $api = concat $api (list $qualified (printf "%s.svc" $qualified) (printf "%s.svc.%s" $qualified $domain)) }}
 {{- end }}
-{{- $api = concat $api (list "localhost") .Values.tls.api.dnsNames | uniq }}
+{{- $api = concat $api (list "localhost") .Values.tls.api.dnsNames (list (include "peat.certifiedHost" .)) | compact | uniq }}
 {{- toYaml (dict "peer" (list $peers (printf "*.%s" $peers)) "api" $api) }}
 {{- end }}
 

@@ -1,6 +1,7 @@
 {{- range $use, $names := include "peat.certificateNames" . | fromYaml }}
 {{- $tls := get $.Values.tls $use }}
 {{- $secret := include "peat.tlsSecret" (list $ $use) }}
+{{- $hosts := include "peat.splitHosts" $names | fromJson }}
 {{- if eq $tls.source "certManager" }}
 ---
 apiVersion: cert-manager.io/v1
@@ -11,7 +12,10 @@ metadata:
 spec:
   secretName: {{ $secret }}
   issuerRef: {{ toJson $tls.issuerRef }}
-  dnsNames: {{ toJson $names }}
+  dnsNames: {{ toJson $hosts.dnsNames }}
+  {{- with $hosts.ipAddresses }}
+  ipAddresses: {{ toJson . }}
+  {{- end }}
   privateKey: {algorithm: ECDSA, rotationPolicy: Always}
   usages: [digital signature, server auth{{ if eq $use "peer" }}, client auth{{ end }}]
 {{- else if eq $tls.source "chart" }}
@@ -23,7 +27,7 @@ spec:
 {{- fail (printf "can't reissue the certificate in the Secret %s, which has no ca.key: if it is your own, set tls.%s.source=secret and tls.%s.secretName, and first annotate it with helm.sh/resource-policy=keep" $secret $use $use) }}
 {{- end }}
 {{- $authority := buildCustomCert (get $data "ca.crt") (get $data "ca.key") }}
-{{- $signed := genSignedCertWithKey $secret nil $names 3650 $authority (genPrivateKey "ecdsa") }}
+{{- $signed := genSignedCertWithKey $secret $hosts.ipAddresses $hosts.dnsNames 3650 $authority (genPrivateKey "ecdsa") }}
 {{- $data = merge (dict "tls.crt" (b64enc $signed.Cert) "tls.key" (b64enc $signed.Key)) $data }}
 {{- end }}
 ---

@@ -31,6 +31,9 @@ containers:
       {{- range .Values.extraEnv }}
       - {{ toJson . }}
       {{- end }}
+    {{- with .Values.envFrom }}
+    envFrom: {{ toJson . }}
+    {{- end }}
     {{- end }}
     volumeMounts:
       - {name: data, mountPath: /var/lib/peat-gateway}

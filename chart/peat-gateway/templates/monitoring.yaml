@@ -12,6 +12,9 @@ spec:
   endpoints:
     - port: api
       scheme: {{ include "peat.scheme" . }}
+      {{- with $monitoring.interval }}
+      interval: {{ quote . }}
+      {{- end }}
       {{- if ne .Values.tls.api.source "none" }}
       tlsConfig:
         serverName: {{ include "peat.apiHost" . }}

@@ -6,6 +6,11 @@ kind: NetworkPolicy
 metadata:
   name: {{ include "peat.name" $ }}
   {{- include "peat.metadata" $ | nindent 2 }}
+  {{- /* Argo CD, `helm template` and a parent chart don't show NOTES.txt. */}}
+  {{- with include "peat.blockedClients" . | fromJsonArray }}
+  annotations:
+    peat-gateway/warning: {{ join "; " . | quote }}
+  {{- end }}
 spec:
   podSelector: {{ $nodes }}
   policyTypes: [Ingress{{ if $policy.egress }}, Egress{{ end }}]

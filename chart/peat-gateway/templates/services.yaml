@@ -7,6 +7,10 @@ metadata:
 spec:
   type: {{ .Values.service.type }}
   {{- include "peat.loadBalancer" .Values.service | indent 2 }}
+  {{- $isExternal := ne .Values.service.type "ClusterIP" }}
+  {{- with and $isExternal .Values.service.externalTrafficPolicy }}
+  externalTrafficPolicy: {{ . }}
+  {{- end }}
   {{- /* Pods that listen on IPv4 only would reject connections to a second, IPv6 address. */}}
   {{- include "peat.ipFamilies" (eq .Values.bindAddress "[::]" | ternary .Values.service (omit .Values.service "ipFamilyPolicy")) | indent 2 }}
   selector: {{- include "peat.nodeLabels" . | nindent 4 }}
@@ -15,6 +19,9 @@ spec:
       appProtocol: {{ include "peat.scheme" . }}
       port: {{ .Values.service.port }}
       targetPort: api
+      {{- with and $isExternal .Values.service.nodePort }}
+      nodePort: {{ int . }}
+      {{- end }}
 ---
 apiVersion: v1
 kind: Service

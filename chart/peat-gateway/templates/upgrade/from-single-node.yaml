@@ -22,9 +22,10 @@ Helm renders this directory first. With --reuse-values, the other templates woul
 {{- range $kind, $version := dict "Deployment" "apps/v1" "PersistentVolumeClaim" "v1" }}
 {{- range (lookup $version $kind $.Release.Namespace "").items }}
 {{- $isOwn := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name }}
-{{- /* Both charts label their objects with the chart, but only this one also names a component. */}}
+{{- /* Only this chart also names a component. Under a parent chart, the release has objects of other charts too. */}}
 {{- $labels := dig "metadata" "labels" dict . }}
-{{- $isOld := and (hasKey $labels "helm.sh/chart") (not (hasKey $labels "app.kubernetes.io/component")) }}
+{{- $isGateway := regexMatch (printf "^(peat-gateway|%s)-[0-9]" $.Chart.Name) (get $labels "helm.sh/chart") }}
+{{- $isOld := and $isGateway (not (hasKey $labels "app.kubernetes.io/component")) }}
 {{- if and $isOwn $isOld }}
 {{- $found = append $found (printf "the %s %s" $kind .metadata.name) }}
 {{- end }}
@@ -36,7 +37,7 @@ Helm renders this directory first. With --reuse-values, the other templates woul
 {{- fail (printf "found %s of the single-node gateway's chart. Upgrading its release would delete its volume, and with it the root of trust of every mesh. Keep that release, install this chart under another release name without the old values, and copy the data by setting import.claimName or import.postgresSecret: see docs/operations/migrate.md" (join ", " $found)) }}
 {{- end }}
 
-{{- if not (lookup "v1" "ServiceAccount" .Release.Namespace "default") }}
+{{- if not (include "peat.seesCluster" .) }}
 # Argo CD and `helm template` can't look up the single-node gateway's objects. Its Deployment has this name, and a
 # selector is immutable, so applying this one over it fails before anything is pruned. It never runs a pod.
 apiVersion: apps/v1
@@ -47,6 +48,9 @@ metadata:
     app.kubernetes.io/component: upgrade-guard
   annotations:
     argocd.argoproj.io/sync-wave: "-1"
+    kubernetes.io/description: >-
+      Never runs a pod. It keeps this chart from replacing a release of the single-node gateway, and deleting its volume.
+      See docs/reference/migration.md#detection-of-the-old-chart.
 spec:
   replicas: 0
   {{- $labels := dict "peat-gateway/never-upgrade-the-single-node-gateway" "see-docs-operations-migrate.md" }}
