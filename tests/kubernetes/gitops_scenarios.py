@@ -50,6 +50,7 @@ def apply(site, flags="", namespace="peat", outcome="Complete"):
 def gitops(site):
     site.manual("Uninstall")
     site.manual("Uninstall", 1)
+    site.reset_values()
     apply(site)
     site.manual("Reach the API")
     cluster = site.settled()["cluster_id"]
@@ -79,7 +80,7 @@ def gitops(site):
     # Helm takes over the volumes and the Secrets.
     with keeps_secrets(site):
         site.shell(f"kubectl delete {JOBS}; {rendered()} | kubectl delete --ignore-not-found --cascade=foreground --filename -")
-        site.shell("helm install peat-gateway chart/peat-gateway --values values.yaml --wait")
+        site.manual("Change values")
     assert site.settled()["cluster_id"] == cluster
 
 

@@ -52,7 +52,8 @@ class Machines:
         self.boot(OUTSIDE)
         default = {"storageclass.kubernetes.io/is-default-class": "true"}
         self.apply({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass",
-                    "metadata": {"name": "test", "annotations": default}, "provisioner": "kubernetes.io/no-provisioner"},
+                    "metadata": {"name": "test", "annotations": default}, "provisioner": "kubernetes.io/no-provisioner",
+                    "allowVolumeExpansion": True},
                    *(self.volume(f"volume-{number}", "ReadWriteOnce") for number in range(VOLUMES)),
                    *(self.volume(f"shared-{number}", "ReadWriteMany") for number in range(2)))
 
@@ -63,7 +64,7 @@ class Machines:
         # The kubelet doesn't apply fsGroup to hostPath volumes.
         path.chmod(0o777)
         return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name},
-                "spec": {"capacity": {"storage": "10Gi"}, "accessModes": [access], "storageClassName": "test",
+                "spec": {"capacity": {"storage": "20Gi"}, "accessModes": [access], "storageClassName": "test",
                          "hostPath": {"path": str(path)}}}
 
     def boot(self, number):

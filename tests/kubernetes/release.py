@@ -57,6 +57,11 @@ class Release(Machines):
         file = self.root / folder / "values.yaml"
         file.write_text(yaml.safe_dump(merged(yaml.safe_load(file.read_text()), changes)))
 
+    def change(self, changes: dict) -> None:
+        """Edits values.yaml, and applies it as the manual does."""
+        self.keep(changes)
+        self.manual("Change values")
+
     def reset_values(self) -> None:
         """Removes everything that scenarios have added to values.yaml, for a new installation."""
         (self.root / "values.yaml").write_text(yaml.safe_dump(self.initial_values))

@@ -7,9 +7,10 @@ import time
 from pathlib import Path
 
 import gitops_scenarios
+import namespace_scenarios
 import rollout_scenarios as rollouts
 from machines import OUTSIDE, address, wait_for
-from release import NODE_PODS, UPGRADE
+from release import NODE_PODS, UPGRADE, example
 from values_scenario import usual_values
 
 
@@ -46,25 +47,46 @@ def lost_volume(site):
     assert len({node["node_id"] for node in before["nodes"] + after["nodes"]}) == 4
 
 
-def scale(site):
-    def pod_ids():
-        return [pod["metadata"]["uid"] for pod in site.get(NODE_PODS)["items"]]
+def pod_ids(site):
+    return [pod["metadata"]["uid"] for pod in site.get(NODE_PODS)["items"]]
 
-    before = pod_ids()
+
+def scale(site):
+    before = pod_ids(site)
     with site.load():
-        site.manual("Scale", 0)
+        site.change({"replicas": 5})
         site.settled(5)
         assert "no quorum" in site.shell(f"{UPGRADE} --set replicas=1", fails=True)
         site.cli("cluster transfer --to peat-gateway-4")
-        site.manual("Scale", 1)
+        site.change({"replicas": 3})
         site.settled(3)
-        assert pod_ids() == before, "scaling restarted pods"
+        assert pod_ids(site) == before, "scaling restarted pods"
         # kubectl bypasses the chart's guard on scaling. Scaling up again reuses the volumes of removed nodes.
         site.shell("kubectl scale statefulset peat-gateway --replicas 1")
         site.settled(1)
-        site.shell(f"{UPGRADE} --set replicas=3 --force-conflicts")
+        site.shell(f"{UPGRADE} --force-conflicts")
         site.settled(3)
     assert not any(pod["status"]["containerStatuses"][0]["restartCount"] for pod in site.get(NODE_PODS)["items"])
+
+
+def grow_volumes(site):
+    def sizes():
+        claims = [site.get(f"pvc data-peat-gateway-{ordinal}") for ordinal in range(3)]
+        claims += site.get("statefulset peat-gateway")["spec"]["volumeClaimTemplates"]
+        return {claim["spec"]["resources"]["requests"]["storage"] for claim in claims}
+
+    before = pod_ids(site)
+    site.keep({"persistence": {"size": "20Gi"}})
+    assert "#grow-the-volumes" in site.manual("Change values", fails=True)
+    with site.load():
+        site.manual("Grow the volumes", before="SIZE=20Gi")
+        site.settled()
+    assert sizes() == {"20Gi"}
+    # Later scenarios expect the default size in the template. The claims stay as they are.
+    site.shell("kubectl delete statefulset peat-gateway --cascade=orphan")
+    site.change({"persistence": None})
+    site.settled()
+    assert pod_ids(site) == before, "replacing the StatefulSet restarted pods"
 
 
 def drain(site):
@@ -101,7 +123,9 @@ def lost_machine(site):
 
 def mesh(site):
     site.manual("File sinks and backups")
-    site.manual("Devices", before=f"MESH_HOST={address(0)}")
+    site.keep(example("File sinks and backups"))
+    site.keep(example("Devices"))
+    site.change({"mesh": {"advertise": [f"{address(0)}:31204"]}})
     site.settled()
     site.cli("sink create --org acme --file stream")
     formations = ("alpha", "bravo")
@@ -145,7 +169,7 @@ def network(site):
     site.shell("kubectl create namespace ingress; kubectl --namespace ingress wait --for=create serviceaccount/default")
     proxy, stranger = site.probe_pod("ingress", "traefik"), site.probe_pod("ingress", "stranger")
     neighbour = site.probe_pod("peat", "neighbour")
-    site.manual("Behind an ingress")
+    site.change(example("Behind an ingress"))
 
     def connect(pod, port, **options):
         target = site.get("pod peat-gateway-0")["status"]["podIP"]
@@ -168,9 +192,8 @@ def network(site):
         wait_for("an open port", lambda: connect(pod, port))
 
     site.shell("kubectl delete pod neighbour; kubectl --namespace ingress delete pods --all")
-    api_server = json.dumps([{"to": [{"ipBlock": {"cidr": f"{address(0)}/32"}}], "ports": [{"port": 6443}]}])
-    site.shell(f"{UPGRADE} --set networkPolicy.enabled=true,tls.api.source=chart,ingress.enabled=false "
-               f"--set-json 'networkPolicy.egress={api_server}' --wait")
+    api_server = {"to": [{"ipBlock": {"cidr": f"{address(0)}/32"}}], "ports": [{"port": 6443}]}
+    site.change({"tls": None, "ingress": None, "networkPolicy": {"egress": [api_server]}})
     site.manual("Reach the API")
     site.settled()
 
@@ -186,6 +209,7 @@ def lost_quorum(site):
 
 def restore(site):
     site.manual("File sinks and backups")
+    site.change(example("File sinks and backups"))
     site.manual("File sinks and backups", 1)
     cluster = site.settled()["cluster_id"]
     site.shell(f"kubectl delete pvc --selector app.kubernetes.io/component=node --wait=false; kubectl delete {NODE_PODS}")
@@ -209,12 +233,13 @@ def uds(site):
 def reinstall(site):
     before = site.settled()
     site.manual("Uninstall")
-    site.shell("helm install peat-gateway chart/peat-gateway --values values.yaml --wait")
+    site.manual("Change values")
     site.manual("Reach the API")
     assert site.settled()["cluster_id"] == before["cluster_id"]
 
 
 # The selectable scenarios; `install` always runs first.
 ALL = [restart, rollouts.pod_down, rollouts.rejected_value, rollouts.overlapping_rollouts, rollouts.machine_down,
-       rollouts.forced_rollout, delete_leader, lost_volume, scale, drain, lost_machine, mesh, network, lost_quorum, restore,
-       uds, reinstall, usual_values, *gitops_scenarios.ALL, rollouts.without_kubernetes_api, rollouts.upgrade]
+       rollouts.forced_rollout, delete_leader, lost_volume, scale, grow_volumes, drain, lost_machine, mesh, network, lost_quorum, restore,
+       uds, reinstall, usual_values, *namespace_scenarios.ALL, *gitops_scenarios.ALL,
+       rollouts.without_kubernetes_api, rollouts.upgrade]

@@ -3,6 +3,7 @@
 import json
 
 from machines import wait_for
+from release import merged
 
 RESTRICTED = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
 BUSYBOX = {"image": "localhost/busybox:1", "securityContext": RESTRICTED, "volumeMounts": [{"name": "scratch", "mountPath": "/scratch"}]}
@@ -24,8 +25,8 @@ VALUES = {
 
 
 def usual_values(site):
-    (site.root / "usual.json").write_text(json.dumps(VALUES))
-    release = "usual chart/peat-gateway --namespace usual --values values.yaml --values usual.json"
+    (site.root / "usual.json").write_text(json.dumps(merged(site.initial_values, VALUES)))
+    release = "usual chart/peat-gateway --namespace usual --values usual.json"
     site.shell("kubectl create namespace usual\n"
                "kubectl label namespace usual pod-security.kubernetes.io/enforce=restricted\n"
                "kubectl --namespace usual create serviceaccount existing\n"
