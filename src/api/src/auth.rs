@@ -30,6 +30,9 @@ const LOCAL: &[&str] = &[
     "/watch",
 ];
 
+/// Routes that `cluster status` and `problems` read. They have no secrets, documents or settings.
+const STATUS: &[&str] = &["/cluster", "/cluster/health", "/cluster/recovery-log", "/problems"];
+
 /// Routes that users and their identity providers call before a session exists. The service verifies
 /// the credentials.
 const SIGN_IN: &[&str] = &[
@@ -143,8 +146,22 @@ async fn identify(
         }
         _ => configured(&api.access, request, origin)?,
     };
-    api.service.authenticator.record_use(&caller, request.headers.contains_key(BACKGROUND));
+    if !is_local_status_check(&caller, route, request, origin) {
+        api.service.authenticator.record_use(&caller, request.headers.contains_key(BACKGROUND));
+    }
     Ok(caller)
+}
+
+/// Returns whether the admin token only reads the status, on the node's own machine or in its pod.
+///
+/// Every runbook starts that way, because the token is the only credential there. That isn't emergency access, and
+/// reporting it would teach operators to ignore the report.
+fn is_local_status_check(caller: &Caller, route: &str, request: &Parts, origin: &Origin) -> bool {
+    let is_local = !origin.forwarded && origin.address.is_some_and(|address| address.is_loopback());
+    matches!(caller, Caller::Admin)
+        && is_local
+        && request.method.is_safe()
+        && STATUS.contains(&route)
 }
 
 /// Looks up a credential with the same consistency as the request itself. A credential that was revoked before
@@ -244,4 +261,26 @@ fn is_loopback_origin(origin: &[u8]) -> bool {
         .and_then(|origin| Url::parse(origin).ok())
         .and_then(|origin| origin.host_str().map(is_loopback_host))
         .unwrap_or(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::Request;
+
+    use super::*;
+
+    #[test]
+    fn only_a_local_read_of_the_status_is_not_a_use_of_the_admin_token() {
+        let is_exempt = |method: &str, route: &str, address: &str, forwarded: bool| {
+            let request = Request::builder().method(method).body(()).unwrap().into_parts().0;
+            let origin = Origin { address: address.parse().ok(), forwarded, private: true };
+            is_local_status_check(&Caller::Admin, route, &request, &origin)
+        };
+        assert!(is_exempt("GET", "/cluster", "::1", false));
+        assert!(!is_exempt("GET", "/cluster", "192.0.2.1", false));
+        assert!(!is_exempt("GET", "/cluster", "unknown", false));
+        assert!(!is_exempt("GET", "/cluster", "127.0.0.1", true));
+        assert!(!is_exempt("POST", "/cluster", "127.0.0.1", false));
+        assert!(!is_exempt("GET", "/cluster/snapshot", "127.0.0.1", false));
+    }
 }

@@ -61,6 +61,13 @@ fn users_are_limited_by_their_roles_and_need_a_second_person_for_dangerous_actio
         let is_noticed = async || admin.read("/health").await.to_string().contains("meant for emergencies");
         run(ADMIN_TOKEN, "role grant platform-admin admins --group --provider sso").json();
         assert!(!is_noticed().await);
+        // The first steps of every runbook aren't emergency access.
+        for line in ["cluster status", "cluster status --output table", "problems"] {
+            let mut command = command();
+            command.args(line.split(' ')).env("PEAT_URL", &url).env("PEAT_ADMIN_TOKEN", ADMIN_TOKEN);
+            assert_eq!(cli::finish(command).code, 0, "{line}");
+        }
+        assert!(!is_noticed().await);
         run(ADMIN_TOKEN, "org list").json();
         assert!(is_noticed().await);
         assert!(admin.read("/cluster/health").await.to_string().contains("meant for emergencies"));
