@@ -48,6 +48,24 @@ impl ClientError {
     pub(super) fn account_file(file: &Path, source: impl Into<Cause>) -> Self {
         Self::AccountFile { file: file.to_owned(), source: source.into() }
     }
+
+    /// Returns advice about the part of Kubernetes that made a request fail.
+    ///
+    /// Admission has no status code of its own, so only the API server's wording tells it from authorization.
+    fn component_to_check(&self) -> &'static str {
+        let Self::Status { status, message } = self else {
+            return "check that the API server is up, and that the network policies let this pod reach it";
+        };
+        if message.contains("failed calling webhook") {
+            "an admission webhook is unavailable: bring back the pods that serve it"
+        } else if message.contains("admission webhook") || message.contains("AdmissionPolicy") {
+            "an admission policy denies the request: exempt the gateway's service account from it"
+        } else if [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(status) {
+            "check the pod's service account and its Role"
+        } else {
+            "check the Kubernetes API server"
+        }
+    }
 }
 
 impl Remedy for ClientError {
@@ -107,9 +125,16 @@ pub(super) enum ReconcileError {
 impl Remedy for ReconcileError {
     fn remedy(&self) -> Option<String> {
         match self {
-            Self::Request(error) => error.remedy(),
+            Self::Request(RequestError::Failed { source, .. }) => {
+                source.remedy().or_else(|| Some(source.component_to_check().to_owned()))
+            }
+            Self::Request(RequestError::NotFound { .. }) => {
+                Some("deploy the chart again to create it".to_owned())
+            }
             Self::UnsupportedReplicas { max, .. } => Some(format!("scale it to {max} at most")),
-            Self::Membership(_) => None,
+            Self::Membership(_) => {
+                Some("check the members with `peat-gateway cluster status`".to_owned())
+            }
         }
     }
 }
@@ -151,9 +176,32 @@ mod tests {
     }
 
     #[test]
-    fn api_server_does_not_supply_a_remedy() {
-        let message = "forbidden; ask someone".to_owned();
-        let error = failed_get(ClientError::Status { status: StatusCode::FORBIDDEN, message });
-        assert_eq!(error.remedy(), None);
+    fn remedy_names_the_component_that_failed_the_request() {
+        let webhook =
+            r#"Internal error occurred: failed calling webhook "agent-pod.zarf.dev": no endpoints"#;
+        let responses = [
+            (500, webhook, "admission webhook is unavailable"),
+            (
+                403,
+                r#"admission webhook "policy.example" denied the request"#,
+                "admission policy denies",
+            ),
+            (
+                422,
+                "ValidatingAdmissionPolicy 'labels' with binding 'all' denied request",
+                "admission policy denies",
+            ),
+            (403, r#"pods "a-0" is forbidden; ask someone"#, "check the pod's service account"),
+            (401, "Unauthorized", "check the pod's service account"),
+            (503, "etcdserver: leader changed", "check the Kubernetes API server"),
+        ];
+        for (status, message, expected) in responses {
+            let status = StatusCode::from_u16(status).unwrap();
+            let error = failed_get(ClientError::Status { status, message: message.to_owned() });
+            let Diagnosis { cause, remedy } = error.diagnosis();
+            assert!(cause.ends_with(message), "{cause}");
+            let remedy = remedy.unwrap();
+            assert!(remedy.contains(expected) && !remedy.contains("ask someone"), "{remedy}");
+        }
     }
 }
