@@ -53,7 +53,7 @@ impl StatefulSet {
         self.client.patch(CONFIG_MAP, &self.config_map(), json!({ "data": { KEY: cluster } })).await
     }
 
-    async fn recorded_cluster(&self) -> Result<Option<String>, RequestError> {
+    pub(super) async fn recorded_cluster(&self) -> Result<Option<String>, RequestError> {
         let record = self.client.get(CONFIG_MAP, &self.config_map()).await?;
         Ok(record["data"][KEY].as_str().map(str::to_owned))
     }

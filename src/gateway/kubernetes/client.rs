@@ -13,6 +13,8 @@ use super::error::{ClientError, RequestError};
 
 /// Timeout for one request. After a timeout, the calling task fails and is retried.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The API server also records this as the manager of the fields that a request changes.
+pub(super) const USER_AGENT: &str = "peat-gateway";
 
 /// A resource type, as it appears in API paths.
 #[derive(Clone, Copy)]
@@ -33,6 +35,7 @@ impl Kind {
 }
 
 pub(super) const STATEFUL_SET: Kind = Kind { group: "apis/apps/v1", plural: "statefulsets" };
+pub(super) const JOB: Kind = Kind { group: "apis/batch/v1", plural: "jobs" };
 pub(super) const POD: Kind = Kind { group: "api/v1", plural: "pods" };
 pub(super) const CONFIG_MAP: Kind = Kind { group: "api/v1", plural: "configmaps" };
 pub(super) const SECRET: Kind = Kind { group: "api/v1", plural: "secrets" };
@@ -172,7 +175,7 @@ impl Client {
         // The kubelet rotates the token before it expires, so read the file for each request.
         let token = tokio::fs::read_to_string(&self.token_file).await.map(Zeroizing::new);
         let token = token.map_err(|error| ClientError::account_file(&self.token_file, error))?;
-        let request = request.bearer_auth(token.trim()).header(header::USER_AGENT, "peat-gateway");
+        let request = request.bearer_auth(token.trim()).header(header::USER_AGENT, USER_AGENT);
         Ok(request.send().await?)
     }
 

@@ -35,6 +35,8 @@ use tokio::sync::watch;
 use client::Client;
 pub(crate) use error::Remedy;
 use error::{ReconcileError, SetupError};
+use rollout::decide::Restart;
+pub(crate) use rollout::job as repair;
 
 /// Interval between polls of the API server. A leadership change triggers an immediate poll.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -44,10 +46,10 @@ pub(crate) struct StatefulSet {
     client: Client,
     /// The StatefulSet's name.
     name: String,
-    /// This pod's name, which is also this node's member name.
+    /// This pod's name, which is also this node's member name. Empty in the repair Job, which isn't a member.
     pod: String,
     founders: watch::Sender<InitialMembers>,
-    restart: rollout::Restart,
+    restart: Restart,
 }
 
 impl StatefulSet {
@@ -63,11 +65,15 @@ impl StatefulSet {
             return Err(SetupError::NotAPod { node: pod, set: name });
         }
         let client = Client::new(url, &cluster.kubernetes_account_dir)?;
+        Ok(Some(Arc::new(Self::new(client, name, pod))))
+    }
+
+    fn new(client: Client, name: String, pod: String) -> Self {
         let pending =
             InitialMembers::Nobody("the first response from the Kubernetes API".to_owned());
         let founders = watch::Sender::new(pending);
-        let restart = rollout::Restart::default();
-        Ok(Some(Arc::new(Self { client, name, pod, founders, restart })))
+        let restart = Restart::default();
+        Self { client, name, pod, founders, restart }
     }
 
     /// Watches which nodes may bootstrap a new cluster.

@@ -37,6 +37,7 @@ impl KubernetesMock {
         let routes = Router::new()
             .route(&path("api/v1"), get(handle).patch(handle).delete(handle))
             .route(&path("apis/apps/v1"), get(handle).patch(handle))
+            .route(&path("apis/batch/v1"), get(handle).patch(handle))
             .with_state(objects.clone());
         let server = async { axum::serve(listener, routes).await.expect("the mock serves") };
         Self { url, objects, _server: AbortOnDropHandle::new(tokio::spawn(server)) }

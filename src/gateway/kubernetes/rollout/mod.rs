@@ -4,15 +4,18 @@
 //!   a pod is down ──► the leader raises the StatefulSet's partition, so no rollout restarts another pod
 //!   a rollout starts ──► the pod that is down gets the new template first
 //!   the pod is back ──► the partition is restored, and Kubernetes continues the rollout
+//!   a template is deployed without a quorum ──► the deployment's Job replaces the pods that keep the cluster down
 //! ```
 //!
 //! The partition is raised before any rollout starts, because the controller deletes the first pod within
 //! milliseconds of a template change. If it wins that race anyway, the deleted pod delays its own shutdown.
 
-mod decide;
+pub(super) mod decide;
+pub(crate) mod job;
 mod objects;
+#[cfg(test)]
+mod tests;
 
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
@@ -22,41 +25,17 @@ use serde_json::{Value, json};
 
 use super::client::{POD, STATEFUL_SET};
 use super::error::{ReconcileError, Remedy as _, RequestError, RolloutWait};
+use super::pods::Pods;
 use super::{StatefulSet, leads};
-use decide::{Pause, Snapshot, majority_responded};
+use decide::{OwnState, Pause, Snapshot, Step, majority_responded};
 use objects::{OWN_PARTITION, PAUSE_REASON, Pod, Rollout};
 
 /// Interval between checks. It bounds how long a failure goes unnoticed, together with [`STATUS_TIMEOUT`].
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a member to respond, after which it is considered down.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a rollout's own restart of a pod may take. After that, it counts as a failure and pauses rollouts.
-const RESTART_TIMEOUT: Duration = Duration::from_secs(30);
 /// The part of a pod's grace period that is reserved for shutting down. The pod waits for no longer than the rest.
 const SHUTDOWN_RESERVE: Duration = Duration::from_secs(30);
-
-/// The pod that a rollout is restarting, and when this node first noticed.
-#[derive(Default)]
-pub(super) struct Restart(Mutex<Option<(String, Instant)>>);
-
-impl Restart {
-    /// Returns the pod that is down without requiring a pause, because the controller already waits for it.
-    ///
-    /// Pausing for every restart would be safe too. But a pause outlasts a downgrade to a release that can't
-    /// lift it, and makes `helm --wait` and `kubectl rollout status` depend on how quickly it is lifted.
-    fn expected<'s>(&self, snapshot: &'s Snapshot) -> Option<&'s Pod> {
-        let mut restart = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let previous = restart.take();
-        let (pod, is_highest) = snapshot.awaited_pod()?;
-        let previous = previous.filter(|(name, _)| *name == pod.name);
-        let (_, since) =
-            restart.insert(previous.unwrap_or_else(|| (pod.name.clone(), Instant::now())));
-        let is_routine = since.elapsed() < RESTART_TIMEOUT
-            && (pod.is_outdated || !pod.has_failed)
-            && snapshot.rollout.pause_reason.is_none();
-        (is_highest || is_routine).then_some(pod)
-    }
-}
 
 impl StatefulSet {
     /// Pauses or resumes rollouts, and updates a pod that is down. Returns why a rollout is waiting, if one is.
@@ -77,23 +56,18 @@ impl StatefulSet {
             return Ok(None);
         }
         let snapshot = self.snapshot(node, &set).await?;
-        let pause = snapshot.pause(self.restart.expected(&snapshot));
-        match &pause {
-            Some(pause) if is_leader && majority_responded(&snapshot.cluster) => {
-                self.pause(&snapshot, pause).await?;
-            }
-            // Followers resume too, because the leader may run a release that has no guard.
-            None if is_ready => self.resume(&rollout).await?,
-            _ => {}
+        let restarting = self.restart.expected(&snapshot, Instant::now());
+        let plan = snapshot.plan(OwnState { is_leader, is_ready }, restarting);
+        if let Some(pause) = plan.pause.as_ref().filter(|_| plan.sets_pause) {
+            self.pause(&snapshot, pause).await?;
         }
-        // A pod that is down is still updated without a quorum, because the new template may restore it.
-        let is_paused = was_paused && (pause.is_some() || !is_ready);
-        if (is_leader || !is_ready)
-            && let Some(pod) = snapshot.pod_to_update(is_paused, is_leader)
-        {
-            self.update(&rollout, pod).await?;
+        if plan.resumes {
+            self.resume(&rollout).await?;
         }
-        Ok(waiting_reason(&snapshot, pause))
+        if let Some(step) = &plan.step {
+            self.take_step(&rollout, step).await?;
+        }
+        Ok(waiting_reason(&snapshot, plan.pause))
     }
 
     /// Runs `drain`, and then keeps this node running while a rollout's restart of it would lose the quorum.
@@ -127,7 +101,7 @@ impl StatefulSet {
         if node.check_readiness().is_ok()
             && snapshot.rollout.pause_reason.is_none()
             && snapshot.pods.iter().any(|pod| pod.name == self.pod && pod.is_terminating())
-            && let Some(pause) = snapshot.pause(self.restart.expected(&snapshot))
+            && let Some(pause) = snapshot.pause(self.restart.expected(&snapshot, Instant::now()))
             && let Err(error) = self.pause(&snapshot, &pause).await
         {
             let reason = error.describe();
@@ -162,15 +136,23 @@ impl StatefulSet {
     async fn snapshot(&self, node: &Handle, set: &Value) -> Result<Snapshot, ReconcileError> {
         let rollout = Rollout::parse(set);
         let wanted = self.pods_of(set)?;
-        let pods = wanted.names().into_iter().map(|name| async {
-            let found = self.client.find(POD, &name).await?.unwrap_or_default();
-            Ok::<_, RequestError>(Pod::parse(name, &found, &rollout))
-        });
-        let pods = try_join_all(pods).await?;
+        let pods = self.read_pods(&wanted, &rollout).await?;
         let mut surplus = node.member_names();
         surplus.retain(|name| wanted.is_scaled_down(name));
         let cluster = cluster_status(node).await;
         Ok(Snapshot { rollout, pods, surplus, has_quorum: has_quorum(node, &cluster), cluster })
+    }
+
+    async fn read_pods(
+        &self,
+        wanted: &Pods<'_>,
+        rollout: &Rollout,
+    ) -> Result<Vec<Pod>, RequestError> {
+        let pods = wanted.names().into_iter().enumerate().map(|(index, name)| async move {
+            let found = self.client.find(POD, &name).await?.unwrap_or_default();
+            Ok(Pod::parse(name, index, &found, rollout))
+        });
+        try_join_all(pods).await
     }
 
     async fn pause(&self, snapshot: &Snapshot, pause: &Pause) -> Result<(), RequestError> {
@@ -226,18 +208,27 @@ impl StatefulSet {
         Ok(())
     }
 
-    /// Takes the next step toward recreating a pod from the new template.
-    async fn update(&self, rollout: &Rollout, pod: &Pod) -> Result<(), RequestError> {
-        // Below the partition, the controller recreates pods from the current revision.
-        if rollout.partition > 0 && rollout.current_revision != rollout.update_revision {
-            let patch = json!({
-                "metadata": { "resourceVersion": rollout.resource_version },
-                "status": { "currentRevision": rollout.update_revision },
-            });
-            return self.client.patch_status(STATEFUL_SET, &self.name, patch).await;
+    async fn take_step(&self, rollout: &Rollout, step: &Step<'_>) -> Result<(), RequestError> {
+        match step {
+            Step::Resume => self.resume(rollout).await,
+            Step::PromoteRevision => {
+                let patch = json!({
+                    "metadata": { "resourceVersion": rollout.resource_version },
+                    "status": { "currentRevision": rollout.update_revision },
+                });
+                self.client.patch_status(STATEFUL_SET, &self.name, patch).await
+            }
+            Step::Delete(pods) => {
+                for pod in pods {
+                    tracing::info!(
+                        pod = pod.name,
+                        "deleting a pod that is down, to update it first"
+                    );
+                    self.client.delete(POD, &pod.name, &pod.uid).await?;
+                }
+                Ok(())
+            }
         }
-        tracing::info!(pod = pod.name, "deleting a pod that is down, to update it first");
-        self.client.delete(POD, &pod.name, &pod.uid).await
     }
 }
 

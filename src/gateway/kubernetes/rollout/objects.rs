@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use super::super::client::USER_AGENT;
+
 /// The annotation that enables the guard. The chart sets it together with the permissions that the guard needs.
 const ENABLED: &str = "peat-gateway/guard-rollouts";
 /// The annotation that explains why the partition is raised.
@@ -37,6 +39,7 @@ impl Rollout {
         let partition = strategy["rollingUpdate"]["partition"].as_u64().unwrap_or(0);
         let partition = usize::try_from(partition).unwrap_or(usize::MAX);
         let saved = annotations[OWN_PARTITION].as_str().and_then(|text| text.parse().ok());
+        let saved = saved.filter(|_| !has_foreign_partition(set));
         Self {
             resource_version: set["metadata"]["resourceVersion"].clone(),
             is_guarded: annotations[ENABLED] == "true" && strategy["type"] != "OnDelete",
@@ -51,9 +54,19 @@ impl Rollout {
     }
 }
 
+/// Returns whether the partition was last changed by someone other than a gateway, such as an operator during a pause.
+fn has_foreign_partition(set: &Value) -> bool {
+    let entries = set["metadata"]["managedFields"].as_array().into_iter().flatten();
+    let field = "/fieldsV1/f:spec/f:updateStrategy/f:rollingUpdate/f:partition";
+    let mut owners = entries.filter(|entry| entry.pointer(field).is_some()).peekable();
+    owners.peek().is_some() && owners.all(|entry| entry["manager"] != USER_AGENT)
+}
+
 /// One of the desired pods. A pod that doesn't exist is neither updated nor outdated.
 pub(super) struct Pod {
     pub(super) name: String,
+    /// The pod's position among the desired pods, which is what a partition refers to.
+    pub(super) index: usize,
     pub(super) uid: Value,
     /// Whether the pod was created from the latest template.
     pub(super) is_updated: bool,
@@ -61,6 +74,8 @@ pub(super) struct Pod {
     pub(super) is_outdated: bool,
     /// The grace period in seconds, if the pod is terminating.
     pub(super) grace_period_s: Option<u64>,
+    /// Whether the gateway's process exists, even if it is still starting, and the pod isn't terminating.
+    pub(super) has_process: bool,
     /// Whether the gateway's container has passed its startup probe, and the pod isn't terminating.
     pub(super) is_running: bool,
     /// Whether the pod is ready and isn't terminating.
@@ -69,10 +84,11 @@ pub(super) struct Pod {
     pub(super) counts_as_ready: bool,
     /// Whether the pod can't be scheduled, or its gateway can't be started or has exited before.
     pub(super) has_failed: bool,
+    pub(super) is_unschedulable: bool,
 }
 
 impl Pod {
-    pub(super) fn parse(name: String, pod: &Value, rollout: &Rollout) -> Self {
+    pub(super) fn parse(name: String, index: usize, pod: &Value, rollout: &Rollout) -> Self {
         let metadata = &pod["metadata"];
         let status = &pod["status"];
         let revision = metadata["labels"]["controller-revision-hash"].as_str();
@@ -80,24 +96,38 @@ impl Pod {
         let container = find(&status["containerStatuses"], "name", CONTAINER);
         let condition = |kind| &find(&status["conditions"], "type", kind)["status"];
         let waiting = container["state"]["waiting"]["reason"].as_str();
+        let is_unschedulable = condition("PodScheduled") == "False";
         Self {
             name,
+            index,
             uid: metadata["uid"].clone(),
             is_updated: revision == Some(&rollout.update_revision),
             is_outdated: revision.is_some_and(|revision| revision != rollout.update_revision),
             grace_period_s,
+            has_process: container["state"]["running"].is_object() && grace_period_s.is_none(),
             is_running: container["started"] == true && grace_period_s.is_none(),
             is_ready: condition("Ready") == "True" && grace_period_s.is_none(),
             counts_as_ready: condition("Ready") == "True",
-            has_failed: condition("PodScheduled") == "False"
+            has_failed: is_unschedulable
                 || waiting
                     .is_some_and(|why| !["ContainerCreating", "PodInitializing"].contains(&why))
                 || container["restartCount"].as_u64().is_some_and(|count| count > 0),
+            is_unschedulable,
         }
     }
 
     pub(super) fn is_terminating(&self) -> bool {
         self.grace_period_s.is_some()
+    }
+
+    /// Returns whether the controller is about to create the pod again, or is trying to.
+    pub(super) fn awaits_creation(&self) -> bool {
+        self.is_terminating() || !(self.is_updated || self.is_outdated)
+    }
+
+    /// Returns whether the pod has failed and hasn't recovered since.
+    pub(super) fn is_failing(&self) -> bool {
+        self.has_failed && !self.is_running && !self.is_terminating()
     }
 }
 
