@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use peat_gateway_api_types::SinkOptions;
-use peat_gateway_host::environment::{Environment, Process};
 use peat_gateway_net::trust;
 use rdkafka::ClientConfig;
 
@@ -91,9 +90,8 @@ pub(super) fn connection(
     Ok(connection)
 }
 
-/// Returns the system trust store if `SSL_CERT_DIR` defines it. OpenSSL would find only the files with hashed names
-/// there, while the gateway's other clients read all files.
+/// Returns the system trust store, as the gateway's other clients read it. OpenSSL can't find it: a release contains its own
+/// copy, which doesn't know the distribution's paths, and in `SSL_CERT_DIR` it reads only the files with hashed names.
 fn system_pem() -> Option<String> {
-    Process.variables().get("SSL_CERT_DIR")?;
     Some(chain_pem(&trust::system_certificates())).filter(|pem| !pem.is_empty())
 }
