@@ -24,8 +24,8 @@ def directory(variable: str) -> Path:
 class Upstream(unittest.TestCase):
     def test_zarf_and_uds_files_follow_their_schemas(self):
         folder = directory("PACKAGE_SCHEMAS")
-        for name, document in [("zarf", read("zarf.yaml")), ("uds", read("bundle/uds-bundle.yaml")),
-                               ("uds-package", render(UDS, "Package")[0])]:
+        for name, document in [("zarf", read("zarf.yaml")), ("zarf", read("packaging/zarf/zarf.yaml")),
+                               ("uds", read("bundle/uds-bundle.yaml")), ("uds-package", render(UDS, "Package")[0])]:
             jsonschema.validate(document, json.loads((folder / f"{name}.schema.json").read_text()))
 
     def test_uds_core_admits_everything_and_generates_the_intended_policies(self):
