@@ -16,7 +16,8 @@ use serde_json::Value;
 use super::fields::{columns, field};
 use super::output::{Column, Format};
 use super::{
-    Connection, Context, Exit, Failure, amount, clock, output, recover, release, upgrade, vitals,
+    Connection, Context, Exit, Failure, amount, clock, output, recover, release, upgrade, verify,
+    vitals,
 };
 
 /// The field that `status` adds to a node whose `/health` has problems.
@@ -43,6 +44,9 @@ impl Arguments {
 enum Verb {
     /// Show the nodes, the leader and what blocks an upgrade; exits with status 6 if there is no leader
     Status,
+    /// Wait until all nodes are voters, healthy and reachable at their URLs, then show the status; exits with
+    /// status 1 if they aren't in time
+    Verify(verify::Arguments),
     /// Show each node's uptime, disk, clock and certificates
     Vitals,
     /// Show each node's last and next backup
@@ -184,6 +188,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (request, expected) = match verb {
         Verb::Recover(_) => return Ok(()),
         Verb::Status => return status(&context).await,
+        Verb::Verify(arguments) => {
+            verify::run(&context.client, &arguments).await?;
+            return status(&context).await;
+        }
         Verb::Vitals => return vitals::vitals(&context).await,
         Verb::Backups { now } => return vitals::backups(&context, now).await,
         Verb::Upgrade { without } => {

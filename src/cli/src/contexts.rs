@@ -60,7 +60,7 @@ const COLUMNS: &[Column] = &[
     ("CA", "/ca"),
 ];
 
-fn context_name(text: &str) -> Result<String, &'static str> {
+pub(crate) fn context_name(text: &str) -> Result<String, &'static str> {
     let is_allowed = |character: char| character.is_alphanumeric() || "._-".contains(character);
     if !text.is_empty() && text.chars().all(is_allowed) {
         Ok(text.to_owned())

@@ -15,6 +15,7 @@ use zeroize::Zeroizing;
 use crate::input::json_problem;
 use crate::{Exit, Failure};
 
+const FILE: &str = "contexts.json";
 /// The permission bits of the group and of other users.
 const SHARED_MODE: u32 = 0o077;
 
@@ -78,17 +79,11 @@ impl Contexts {
 
     /// Replaces the file atomically.
     pub(crate) fn write(&self, environment: &dyn Environment) -> Result<(), Failure> {
-        let file = file(environment).ok_or_else(|| {
-            Failure::new(
-                Exit::Failed,
-                "no directory to store contexts in; set HOME or XDG_CONFIG_HOME",
-            )
-        })?;
+        let directory = directory(environment)?;
+        let file = directory.join(FILE);
         let write = || {
             let content = Zeroizing::new(serde_json::to_vec_pretty(self)?);
-            if let Some(directory) = file.parent() {
-                DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-            }
+            DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
             private_file::replace(&file, &content)
         };
         write().map_err(|error| {
@@ -98,9 +93,15 @@ impl Contexts {
 }
 
 fn file(environment: &dyn Environment) -> Option<PathBuf> {
+    Some(directory(environment).ok()?.join(FILE))
+}
+
+/// Returns the directory of the file, which may not exist yet.
+pub(crate) fn directory(environment: &dyn Environment) -> Result<PathBuf, Failure> {
     let variables = environment.variables();
     let directory =
         |name: &str| variables.get(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let base = directory("XDG_CONFIG_HOME").or_else(|| Some(directory("HOME")?.join(".config")))?;
-    Some(base.join("peat-gateway/contexts.json"))
+    let base = directory("XDG_CONFIG_HOME").or_else(|| Some(directory("HOME")?.join(".config")));
+    let missing = "no directory to store contexts in; set HOME or XDG_CONFIG_HOME";
+    Ok(base.ok_or_else(|| Failure::new(Exit::Failed, missing))?.join("peat-gateway"))
 }

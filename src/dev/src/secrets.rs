@@ -1,7 +1,8 @@
 //! The certificates and secrets that the nodes share.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use peat_gateway_cli::internal::pki::{self, Ca, Purpose};
 use peat_gateway_harness::certificates;
 
 use super::DevError;
@@ -30,28 +31,32 @@ impl Secrets {
             Self { tls, kek: secrets.join("kek"), cluster_token: secrets.join("cluster-token") };
         for path in [&made.kek, &made.cluster_token] {
             if !path.exists() {
-                write_private(path, random_hex()?.as_bytes())?;
+                write_private(path, pki::random_secret().map_err(failed)?.as_bytes())?;
             }
         }
         if !made.tls.join(certificates::KEY).exists() {
-            certificates::generate(&made.tls, &["127.0.0.1".to_owned()])
-                .map_err(|error| DevError::Certificates(error.to_string()))?;
+            write_certificates(&made.tls)?;
         }
         Ok(made)
     }
 }
 
-/// Returns 32 random bytes, hex-encoded.
-fn random_hex() -> Result<String, DevError> {
-    let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes).map_err(|error| DevError::Certificates(error.to_string()))?;
-    Ok(hex::encode(bytes))
+/// Writes a CA, and one certificate for all nodes. Its key comes last, so that its presence means that all are complete.
+fn write_certificates(directory: &Path) -> Result<(), DevError> {
+    let (ca, own) = Ca::generate(Purpose::Peer).map_err(failed)?;
+    let names = ["localhost", "127.0.0.1"].map(str::to_owned);
+    let node = ca.issue(Purpose::Peer, &names, ca.expires()).map_err(failed)?;
+    write_private(&directory.join(certificates::CA), own.certificate.as_bytes())?;
+    write_private(&directory.join(certificates::CERT), node.certificate.as_bytes())?;
+    write_private(&directory.join(certificates::KEY), node.key.as_bytes())
+}
+
+fn failed(error: pki::Error) -> DevError {
+    DevError::Certificates(error.to_string())
 }
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
 
     fn text(path: &Path) -> String {

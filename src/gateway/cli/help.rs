@@ -5,7 +5,7 @@ use clap::Command;
 /// Each heading with its commands, the everyday ones first.
 pub(super) const GROUPS: [(&str, &str); 7] = [
     ("Everyday commands", "device document sink problems search watch"),
-    ("Setup commands", "dev serve login logout context org formation notifier"),
+    ("Setup commands", "dev prepare serve login logout context org formation notifier"),
     ("Enrollment commands", "token enrollment certificate rule"),
     ("Access and audit commands", "idp role api-token session approval scim offboard audit"),
     ("Configuration as code commands", "export diff apply"),

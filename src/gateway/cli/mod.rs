@@ -18,6 +18,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
+use peat_gateway_cli::internal::prepare;
 use peat_gateway_cli::runtime::{
     TASK_SHUTDOWN_TIMEOUT, consensus_runtime, node_threads, on_all_cores, on_this_thread,
     on_threads,
@@ -25,14 +26,16 @@ use peat_gateway_cli::runtime::{
 use peat_gateway_cli::{examples, output};
 use peat_gateway_cluster::StartError;
 use peat_gateway_config::{Config, Flags, Problems, Process, telemetry};
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_leader::LeaderWork;
+use rustix::process::{getegid, geteuid};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::error;
 
 use self::help::Grouped as _;
 #[doc(hidden)]
 pub use crate::compat::cli_exports::*;
-use crate::kubernetes::secrets;
+use crate::kubernetes::{repair, secrets};
 use crate::serve::{self, ServeError};
 use crate::{measure, otlp};
 
@@ -50,6 +53,8 @@ enum Command {
     Serve(Box<Flags>),
     /// Run a demo in this terminal: three nodes and a simulated fleet (not in the container image)
     Dev(tool::Arguments),
+    /// Write each server's certificates, secrets and configuration, and save a context for the cluster
+    Prepare(Box<prepare::Arguments>),
     /// Simulate a device that writes documents into a formation
     MeshNode(Box<peat_gateway_mesh_node::Arguments>),
     #[command(flatten)]
@@ -73,6 +78,9 @@ enum Command {
     /// Create the key, tokens and certificates of a Kubernetes installation, unless they exist (run by the chart)
     #[command(hide = true)]
     InitSecrets(Box<secrets::Arguments>),
+    /// Replace the outdated pods of a Kubernetes installation that has no quorum (run by the chart)
+    #[command(hide = true)]
+    RepairRollout(Box<repair::Arguments>),
     /// Print a shell completion script
     Completions {
         /// Shell to generate the script for
@@ -112,14 +120,31 @@ impl From<ServeError> for Failure {
 
 /// Converts a node's error. If data was lost, this examines the directory to advise the operator, and blocks.
 fn node_failure(error: ServeError, data_dir: &Path) -> Failure {
-    let ServeError::Node(start_error) = &error else { return error.into() };
-    let message = start_error.describe_with_advice(data_dir);
-    Failure::new(Failure::from(error).exit(), message)
+    let cause = match &error {
+        ServeError::Node(start_error) => start_error.describe_with_advice(data_dir),
+        _ => chain(&error),
+    };
+    let remedy = ownership_remedy(&cause, data_dir);
+    Failure::new(Failure::from(error).exit(), Diagnosis { cause, remedy }.to_string())
+}
+
+/// Returns what to do if the operating system denied access to the data directory. RocksDB reports that only as text.
+fn ownership_remedy(cause: &str, data_dir: &Path) -> Option<String> {
+    let directory = data_dir.display().to_string();
+    let is_denied = cause.contains("Permission denied") && cause.contains(&directory);
+    let owner = format!("{}:{}", geteuid().as_raw(), getegid().as_raw());
+    is_denied.then(|| {
+        format!(
+            "run `mkdir -p {directory} && chown -R {owner} {directory}` as root, or on Kubernetes use a volume that supports fsGroup \
+             (docs/troubleshooting.md#the-data-directory-is-not-writable)"
+        )
+    })
 }
 
 /// Parses the command line, runs the command and returns its exit code.
 pub fn main() -> ExitCode {
-    parse_and_run(tool::redirect_help(std::env::args_os().collect()), run)
+    let line = repair::without_fallback(std::env::args_os().collect());
+    parse_and_run(tool::redirect_help(line), run)
 }
 
 fn run(cli: Cli) -> Result<(), Failure> {
@@ -127,6 +152,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         None => run_node(&Flags::default(), |_| std::future::ready(())),
         Some(Command::Serve(flags)) => run_node(&flags, |_| std::future::ready(())),
         Some(Command::Dev(arguments)) => Err(tool::exec("dev", &arguments)),
+        Some(Command::Prepare(arguments)) => prepare::run(&arguments),
         Some(Command::MeshNode(arguments)) => {
             on_all_cores(peat_gateway_mesh_node::run(*arguments))?
         }
@@ -148,6 +174,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
             Ok(output::write("the configuration is valid\n")?)
         }
         Some(Command::InitSecrets(arguments)) => on_this_thread(secrets::run(*arguments))?,
+        Some(Command::RepairRollout(arguments)) => on_this_thread(repair::run(*arguments))?,
         Some(Command::ManPages { directory }) => man_pages::write(Cli::command(), &directory),
         Some(Command::Completions { shell }) => Ok(output::write(&completion_script(shell))?),
     }

@@ -208,6 +208,47 @@ fn existing_ca_is_kept_when_names_change_and_when_it_is_renewed() {
 }
 
 #[test]
+fn further_labels_reach_generated_secrets_and_do_not_hide_a_lost_key() {
+    let _exclusive = support::exclusive();
+    support::runtime().block_on(async {
+        let namespace = Namespace::new().await;
+        let own = json!({ "data": { "admin-token": "MQ==" } });
+        namespace.api.put("secrets/gw-admin-token", own);
+        let release = "--label app.kubernetes.io/instance=gw";
+        namespace.succeed(release);
+        let before = namespace.secrets();
+
+        let labeled = format!("{release} --label team=mesh");
+        namespace.succeed(&labeled);
+        for (secret, before) in namespace.secrets().iter().zip(&before) {
+            let is_own = secret["data"]["admin-token"].is_string();
+            assert_eq!(secret["metadata"]["labels"]["team"] == "mesh", !is_own);
+            assert_eq!(secret["data"], before["data"]);
+        }
+        assert_eq!(namespace.succeed(&labeled).matches(": unchanged\n").count(), SECRETS.len());
+
+        // The other Secrets are the only sign that the claim was used with a key.
+        namespace.add_workload(LATER, EARLIER, 0);
+        namespace.api.remove("secrets/gw-kek");
+        let error = namespace.run(&format!("{release} --label team=other")).failed(78);
+        assert!(error.contains("gw-kek is missing"), "{error}");
+    });
+}
+
+#[test]
+fn addresses_are_certified_as_addresses_and_cause_no_reissue() {
+    let _exclusive = support::exclusive();
+    support::runtime().block_on(async {
+        let namespace = Namespace::new().await;
+        let addresses = "--api-names 192.0.2.7,fd00:0::7";
+        namespace.succeed(addresses);
+        let ca = namespace.value("api-tls", "ca.crt");
+        assert!(namespace.is_trusted(&ca, "192.0.2.7") && namespace.is_trusted(&ca, "fd00::7"));
+        assert!(namespace.succeed(addresses).contains("gw-api-tls: unchanged"));
+    });
+}
+
+#[test]
 fn lost_key_or_ca_is_not_replaced_if_the_volumes_hold_data() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {

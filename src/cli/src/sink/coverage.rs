@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::fields::{columns, items};
 use crate::output::Column;
-use crate::{Context, Exit, Failure, confirm, exit_of};
+use crate::{Context, Exit, Failure, confirm, exit_of, wait};
 
 /// Interval between checks of a backfill's progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -70,11 +70,27 @@ pub(super) async fn explain(
     sink: &str,
     formation: Option<String>,
     document: &str,
+    wait_secs: Option<u64>,
 ) -> Result<(), Failure> {
     let mut query = DeliveryQuery::default();
     query.app_id = formation;
-    let response =
-        context.client.send(requests::explain_delivery(org, sink, document).query(&query)).await?;
+    let request = || requests::explain_delivery(org, sink, document).query(&query);
+    if let Some(secs) = wait_secs {
+        wait::until(Duration::from_secs(secs), async || {
+            let found = match context.client.call(request()).await {
+                Err(error) if exit_of(&error) == Exit::NotFound => {
+                    return Ok(Some(error.to_string()));
+                }
+                found => found?,
+            };
+            if found.is_empty() {
+                return Ok(Some("the gateway doesn't have the document".to_owned()));
+            }
+            Ok(found.into_iter().find(|one| one.state != "delivered").map(|one| one.explanation))
+        })
+        .await?;
+    }
+    let response = context.client.send(request()).await?;
     context.print_rows_in_full(EXPLANATION_COLUMNS, items(response.json()))?;
     if response.decode()?.iter().any(|one| one.needs_backfill) {
         eprintln!(

@@ -16,6 +16,7 @@ use clap::{Args, Subcommand};
 use peat_gateway_api_types::{CredentialNames, SeekBody, SeekPosition, SinkView, Start};
 use peat_gateway_client::requests::{self, specs};
 use peat_gateway_config::Process;
+use peat_gateway_config::internal::duration::seconds_within;
 use serde_json::Value;
 
 use super::fields::{columns, field, items};
@@ -163,6 +164,9 @@ enum Verb {
         /// Only the document in this formation
         #[arg(long)]
         formation: Option<String>,
+        /// Wait this long, such as 1m, for the document to be delivered; exit with status 1 if it isn't
+        #[arg(long, value_name = "TIME", value_parser = seconds_within(0..=crate::wait::SECS_MAX))]
+        wait: Option<u64>,
     },
     /// Send a sink the current content of the documents that it lacks
     Backfill(coverage::Backfill),
@@ -269,8 +273,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Attempts { sink } => return delivery::attempts(&context, org, &sink).await,
         Verb::Test { sink } => return delivery::test(&context, org, &sink).await,
         Verb::Verify { sink, repair } => return verify::run(&context, org, &sink, repair).await,
-        Verb::Explain { sink, document, formation } => {
-            return coverage::explain(&context, org, &sink, formation, &document).await;
+        Verb::Explain { sink, document, formation, wait } => {
+            return coverage::explain(&context, org, &sink, formation, &document, wait).await;
         }
         Verb::Backfill(backfill) => return coverage::backfill(&context, org, backfill).await,
         Verb::Repair { sink, decline } => {

@@ -1,5 +1,6 @@
 //! Why `init-secrets` can't create or update the Secrets.
 
+use peat_gateway_cli::internal::pki;
 use thiserror::Error;
 
 use super::super::error::{Cause, Remedy, RequestError};
@@ -33,8 +34,8 @@ pub(super) enum PlanError {
     Reissue { secret: String, source: Cause },
     #[error("could not generate the Secret {secret}")]
     Generate { secret: String, source: Cause },
-    #[error("could not get random bytes: {0}")]
-    Random(getrandom::Error),
+    #[error(transparent)]
+    Random(pki::Error),
 }
 
 impl Remedy for PlanError {

@@ -20,13 +20,13 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
+use peat_gateway_cli::internal::pki::{Purpose, random_secret};
 use peat_gateway_cli::output;
 use peat_gateway_cli::{Exit, Failure};
 use serde_json::{Value, json};
 
 use super::client::{Client, SECRET};
 use super::error::{Remedy as _, RequestError};
-use certificate::Purpose;
 use error::{AttemptError, PlanError};
 use volumes::Volumes;
 
@@ -43,6 +43,8 @@ const KEEP: [(&str, &str); 4] = [
 ];
 /// `kubectl apply --prune` deletes only objects with this annotation.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// The labels that identify a release. Unlike the operator's further labels, they never change.
+const RELEASE_LABELS: [&str; 2] = ["app.kubernetes.io/name", "app.kubernetes.io/instance"];
 
 /// The arguments of `init-secrets`.
 #[derive(Args, Debug)]
@@ -59,7 +61,7 @@ pub(crate) struct Arguments {
     /// Create NAME-api-tls, with a CA and a certificate for these DNS names
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     api_names: Vec<String>,
-    /// Label for new Secrets; can be repeated
+    /// Label for the generated Secrets; can be repeated
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = label)]
     labels: Vec<(String, String)>,
     /// Renew a CA in its last year, or replace a lost one; clients then need the new ca.crt
@@ -151,14 +153,14 @@ async fn reconcile(client: &Client, arguments: &Arguments) -> Result<String, Att
     }
     for purpose in [Purpose::Peer, Purpose::Api] {
         if !arguments.names(purpose).is_empty() {
-            let name = arguments.secret_name(purpose.suffix());
+            let name = arguments.secret_name(tls_suffix(purpose));
             let existing = client.find(SECRET, &name).await?;
             changes.push(plan_certificate(arguments, purpose, name, existing, &volumes)?);
         }
     }
     let mut report = String::new();
     for change in changes {
-        let outcome = change.write(client, &arguments.labels).await?;
+        let outcome = change.write(client, arguments).await?;
         report.push_str(&format!("{}: {outcome}\n", change.name));
     }
     Ok(report)
@@ -182,7 +184,7 @@ fn plan_random(
     {
         return Err(PlanError::LostKek { secret: name, claim: claim.to_owned() });
     } else {
-        data.push((key, hex::encode(random_bytes::<32>()?)));
+        data.push((key, random_secret().map_err(PlanError::Random)?));
     }
     Ok(Change { name, existing, data, names: Vec::new() })
 }
@@ -212,7 +214,7 @@ impl Change {
     async fn write(
         &self,
         client: &Client,
-        labels: &[(String, String)],
+        arguments: &Arguments,
     ) -> Result<&'static str, RequestError> {
         let mut annotations = json!(BTreeMap::from(KEEP));
         let is_tls = !self.names.is_empty();
@@ -221,8 +223,8 @@ impl Change {
         }
         let data: BTreeMap<_, _> =
             self.data.iter().map(|(key, value)| (*key, STANDARD.encode(value))).collect();
+        let mut labels: BTreeMap<_, _> = arguments.labels.iter().cloned().collect();
         let Some(existing) = &self.existing else {
-            let labels: BTreeMap<_, _> = labels.iter().cloned().collect();
             let secret = json!({
                 "apiVersion": "v1",
                 "kind": "Secret",
@@ -235,13 +237,19 @@ impl Change {
         };
         annotations[LAST_APPLIED] = Value::Null;
         let metadata = &existing["metadata"];
+        if !arguments.has_generated(existing) {
+            // With the release's labels, the operator's own Secret would be deleted with the release's data.
+            labels.clear();
+        }
         let mut wanted = annotations.as_object().into_iter().flatten();
-        if data.is_empty() && wanted.all(|(key, value)| metadata["annotations"][key] == *value) {
+        let has_annotations = wanted.all(|(key, value)| metadata["annotations"][key] == *value);
+        let has_labels = labels.iter().all(|(key, value)| metadata["labels"][key] == *value);
+        if data.is_empty() && has_annotations && has_labels {
             return Ok("unchanged");
         }
         let version = &metadata["resourceVersion"];
         let patch = json!({
-            "metadata": { "resourceVersion": version, "annotations": annotations },
+            "metadata": { "resourceVersion": version, "labels": labels, "annotations": annotations },
             "data": data,
         });
         client.patch(SECRET, &self.name, patch).await?;
@@ -258,6 +266,14 @@ impl Arguments {
         format!("{}-{suffix}", self.stateful_set)
     }
 
+    /// Returns whether a Secret has the release's labels, or all labels if none of them identifies a release.
+    fn has_generated(&self, secret: &Value) -> bool {
+        let identifies = |key: &str| RELEASE_LABELS.contains(&key);
+        let has_identity = self.labels.iter().any(|(key, _)| identifies(key));
+        let mut required = self.labels.iter().filter(|(key, _)| !has_identity || identifies(key));
+        required.all(|(key, value)| secret["metadata"]["labels"][key] == *value)
+    }
+
     fn names(&self, purpose: Purpose) -> &[String] {
         match purpose {
             Purpose::Peer => &self.peer_names,
@@ -266,15 +282,17 @@ impl Arguments {
     }
 }
 
+/// Returns the suffix of a TLS Secret's name.
+fn tls_suffix(purpose: Purpose) -> &'static str {
+    match purpose {
+        Purpose::Peer => "peer-tls",
+        Purpose::Api => "api-tls",
+    }
+}
+
 /// Returns the decoded value of one of a Secret's keys, unless it is missing or empty.
 fn field(secret: &Value, key: &str) -> Option<Vec<u8>> {
     STANDARD.decode(secret["data"][key].as_str()?).ok().filter(|value| !value.is_empty())
-}
-
-fn random_bytes<const N: usize>() -> Result<[u8; N], PlanError> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(PlanError::Random)?;
-    Ok(bytes)
 }
 
 fn object_name(text: &str) -> Result<String, &'static str> {

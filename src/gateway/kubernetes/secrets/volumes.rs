@@ -10,8 +10,7 @@ use super::super::bootstrap::KEY as CLUSTER_ID;
 use super::super::client::{CLAIM, CONFIG_MAP, Client, POD, SECRET, STATEFUL_SET};
 use super::super::error::RequestError;
 use super::super::pods::REPLICAS_MAX;
-use super::certificate::Purpose;
-use super::{Arguments, Random};
+use super::{Arguments, Purpose, Random, tls_suffix};
 
 /// What the Kubernetes API reveals about the volumes.
 #[derive(Default)]
@@ -57,14 +56,12 @@ impl Volumes {
         }
 
         let tokens = Random::value_variants().iter().filter(|random| **random != Random::Kek);
-        let certificates = [Purpose::Peer, Purpose::Api].map(Purpose::suffix);
+        let certificates = [Purpose::Peer, Purpose::Api].map(tls_suffix);
         for suffix in tokens.map(|token| token.key()).chain(certificates) {
             let secret = client.find(SECRET, &arguments.secret_name(suffix)).await?;
             // A Secret without the labels was supplied by the operator, possibly before the first installation.
-            volumes.has_later_secret |= secret.is_some_and(|secret| {
-                let labels = &secret["metadata"]["labels"];
-                arguments.labels.iter().all(|(key, value)| labels[key] == *value)
-            });
+            volumes.has_later_secret |=
+                secret.is_some_and(|secret| arguments.has_generated(&secret));
         }
         Ok(volumes)
     }

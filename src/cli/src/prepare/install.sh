@@ -1,0 +1,78 @@
+#!/bin/sh
+# Installs the files beside this script for the peat-gateway service: sudo sh install [--force]
+# It neither starts nor restarts the service. --force also replaces files that were changed on this node.
+set -eu
+PATH=$PATH:/usr/local/bin:/usr/sbin:/sbin
+etc=/etc/peat-gateway
+data=/var/lib/peat-gateway/data
+drop_in=/etc/systemd/system/peat-gateway.service.d/prepared.conf
+# The checksums of the files as this script last installed them.
+installed=$etc/.prepared.sha256
+
+fail() { echo "install: $*" >&2 && exit 1; }
+as_service() { runuser -u peat-gateway -- "$@"; }
+has_entries() { [ -d "$1" ] && [ -n "$(find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found -print -quit)" ]; }
+same() { [ "$(cat "$1")" = "$(cat "$2")" ]; }
+
+case "$*" in "" | --force) force=${1:-} ;; *) fail "usage: sudo sh install [--force]" ;; esac
+[ "$(id -u)" = 0 ] || fail "run this with sudo"
+if ! getent passwd peat-gateway >/dev/null || [ ! -d "$etc" ]; then fail "install the peat-gateway package first"; fi
+cd "$(dirname "$0")"
+for file in config.toml kek admin-token cluster-token peer-ca.pem peer.pem peer.key api-ca.pem api.pem api.key; do
+    [ -s "$file" ] || fail "$PWD/$file is missing; copy the node's whole directory"
+done
+set --
+for file in *; do
+    case $file in install | service.conf) ;; *) [ ! -f "$file" ] || set -- "$@" "$file" ;; esac
+done
+
+# This node's key may be the only one that decrypts its data. A rotation keeps it, in a file of another name.
+key=$etc/kek
+[ -e "$key" ] || key=$data/kek
+if [ -e "$key" ]; then
+    kept=
+    for file; do if same "$key" "$file"; then kept=yes; fi; done
+    [ -n "$kept" ] || fail "$key is another cluster's key, so nothing was installed. To keep that cluster, prepare" \
+        "with its --from or --kek-file. To discard it, stop the service, and move the key, $data and the backups aside."
+fi
+
+# On a node that is in use, an older file would undo a new setting, or bring a revoked token back.
+if [ -z "$force" ] && { [ -e "$key" ] || has_entries "$data"; }; then
+    changed=
+    for file; do
+        if [ ! -e "$etc/$file" ] || same "$etc/$file" "$file"; then continue; fi
+        grep -qsxF "$(sha256sum "$etc/$file")" "$installed" || changed="$changed $etc/$file"
+    done
+    [ -z "$changed" ] || fail "nothing was installed, because these files were changed on this node:$changed." \
+        "Make the same changes in the prepared directory, or discard them with --force."
+fi
+
+backups=
+[ ! -e service.conf ] || backups=$(sed -n 's/^ReadWritePaths=-//p' service.conf)
+if [ -n "$backups" ] && ! as_service test -w "$backups"; then
+    # A directory that is in use, here or on another node, keeps its owner.
+    if ! has_entries "$backups" && { [ ! -e "$backups" ] || [ "$(stat -L -c %u "$backups")" = 0 ]; }; then
+        install -d -m 700 -o peat-gateway -g peat-gateway "$backups" || true
+    fi
+    as_service test -w "$backups" ||
+        fail "nothing was installed, because the user peat-gateway can't write to $backups; give it access"
+fi
+
+if [ -e "$etc/config.toml" ] && ! same "$etc/config.toml" config.toml; then
+    install -m 600 "$etc/config.toml" "$etc/config.toml.previous"
+fi
+# A running node reloads certificates and tokens, so each file appears complete.
+for file; do
+    case $file in api.pem | api-ca.pem | peer.pem | peer-ca.pem) mode=644 ;; *) mode=640 ;; esac
+    install -m "$mode" -o root -g peat-gateway "./$file" "$etc/.$file.new"
+    mv "$etc/.$file.new" "$etc/$file"
+done
+(umask 077 && for file; do sha256sum "$etc/$file"; done >"$installed")
+if [ -e service.conf ]; then install -D -m 644 service.conf "$drop_in"; else rm -f "$drop_in"; fi
+if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
+# After a power cut, the node must not have data without its key.
+sync "$etc" "$etc"/*
+
+cd /
+as_service peat-gateway config check --config "$etc/config.toml"
+echo "Installed. Start the service, or restart it if it is running."
