@@ -162,7 +162,7 @@ fn getting_started_page_runs_as_written() {
 
 #[test]
 fn page_on_bootstrapping_a_cluster_runs_as_written() {
-    run_page("README.md");
+    run_page("bootstrap.md");
 }
 
 #[test]

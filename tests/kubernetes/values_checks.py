@@ -214,7 +214,7 @@ class UsualValues(unittest.TestCase):
 
         default = requests(self.default)
         self.assertIn(f"requests {default['cpu']} core and {default['memory'].removesuffix('Gi')} GiB",
-                      Path("docs/operations/README.md").read_text())
+                      Path("docs/operations/sizing.md").read_text())
         for limits, expected in [({"cpu": "500m", "memory": "1G"},) * 2, ({"cpu": 0.5, "memory": 10**9},) * 2,
                                  ({"cpu": "2", "memory": "2.5Gi"}, default)]:
             self.assertEqual(requests(render({"resources": {"limits": limits}})), expected)

@@ -1,4 +1,5 @@
-//! The whole life of one box, with the settings and commands of its guide.
+//! The whole life of one box, with the commands of its guide. It is configured by hand, so that it can change
+//! its address and clock on loopback; `prepare::guide` installs and grows a prepared one.
 
 use std::fs;
 
@@ -8,12 +9,30 @@ use peat_gateway_harness::ports::PortRange;
 use super::machine::{Machine, Network};
 use super::{wait_problem, wait_voters};
 use crate::support::cli::finish;
-use crate::support::runbook::{OperatorShell, blocks_in};
+use crate::support::runbook::{OperatorShell, blocks};
 use crate::support::site::{Device, TIMEOUT, run};
 use crate::support::{wait_for, wall_clock};
 
 const GUIDE: &str = "one-box.md";
 const ADVERTISED: &str = "gateway.example.com";
+const SETTINGS: &str = r#"
+[keys]
+kek_file = "/etc/peat-gateway/kek"
+[mesh]
+advertise = ["gateway.example.com"]
+[backup]
+dir = "/mnt/backups"
+"#;
+const PEER_SETTINGS: &str = r#"
+[cluster]
+peer_bind = "0.0.0.0:7400"
+peer_address = "gateway-1.example.com:7400"
+join = ["gateway-1.example.com:7400", "gateway-2.example.com:7400", "gateway-3.example.com:7400"]
+token_file = "/etc/peat-gateway/cluster-token"
+peer_ca = "/etc/peat-gateway/peer-ca.pem"
+peer_cert = "/etc/peat-gateway/peer.pem"
+peer_key = "/etc/peat-gateway/peer.key"
+"#;
 /// The life ends at the real time, because the kernel dates the backups' files by that.
 const INSTALLED: &str = "-29d";
 
@@ -116,18 +135,18 @@ impl Life {
         self.wait_healthy().await;
     }
 
-    async fn grows(&mut self, base: &str, peers: &str) -> [Machine; 2] {
+    async fn grows(&mut self) -> [Machine; 2] {
         let mut others = ["second", "third"].map(|name| Machine::install(&self.network, name));
         for (number, machine) in (1..).zip([&self.first].into_iter().chain(&others)) {
             let address = format!("{}:{}", machine.host, machine.peer_port);
             self.network.names.push((format!("gateway-{number}.example.com:7400"), address));
         }
         self.first.shut_down();
-        self.first.configure(peers);
+        self.first.configure(PEER_SETTINGS);
         self.first.boot(&self.network).await;
         for machine in &mut others {
-            machine.configure(base);
-            machine.configure(peers);
+            machine.configure(SETTINGS);
+            machine.configure(PEER_SETTINGS);
             machine.boot(&self.network).await;
         }
         wait_voters(&self.first.api(), 3).await;
@@ -157,9 +176,8 @@ impl Life {
 #[test]
 fn one_box_keeps_its_devices_and_documents_through_its_whole_life() {
     run(async || {
-        let [base, peers] = blocks_in(GUIDE, "toml").try_into().expect("two sets of settings");
-        let [check, lifetime, check_grown, restore, release] =
-            blocks_in(GUIDE, "sh").try_into().expect("five sets of commands");
+        let [_, _, check, lifetime, _, check_grown, _, restore, release] =
+            blocks(GUIDE).try_into().expect("nine sets of commands");
         let directory = tempfile::tempdir().expect("a directory");
         let hosts = ["127.0.0.1", "127.0.0.2"].map(str::to_owned);
         certificates::generate(directory.path(), &hosts).expect("the certificates");
@@ -170,7 +188,7 @@ fn one_box_keeps_its_devices_and_documents_through_its_whole_life() {
             names: vec![(ADVERTISED.to_owned(), "127.0.0.1".to_owned())],
         };
         let mut first = Machine::install(&network, "first");
-        first.configure(&base);
+        first.configure(SETTINGS);
         first.set_clock(INSTALLED);
         first.boot(&network).await;
         let operator = OperatorShell {
@@ -189,7 +207,7 @@ fn one_box_keeps_its_devices_and_documents_through_its_whole_life() {
         life.boots_with_a_flat_battery().await;
         life.changes_its_address().await;
         life.loses_its_only_disk(&restore, &release).await;
-        let _others = life.grows(&base, &peers).await;
+        let _others = life.grows().await;
         life.follow(&check_grown);
         life.loses_the_first_disk().await;
     });

@@ -1,4 +1,4 @@
-//! A machine with the packaged configuration, the guide's settings and a clock of its own.
+//! A machine with the packaged configuration, further settings and a clock of its own.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -31,12 +31,12 @@ pub(super) struct Machine {
 pub(super) struct Network {
     pub directory: PathBuf,
     pub mesh_ports: PortRange,
-    /// The guide's addresses, and those that stand for them.
+    /// The settings' addresses, and those that stand for them.
     pub names: Vec<(String, String)>,
 }
 
 impl Machine {
-    /// Installs the package's configuration, and the files that the guide asks for.
+    /// Installs the package's configuration, and the files that the settings name.
     pub(super) fn install(network: &Network, name: &str) -> Self {
         let root = network.directory.join(name);
         let etc = root.join("etc/peat-gateway");
