@@ -1,6 +1,7 @@
 """Releases of one pod in namespaces of their own: under a quota and a policy, and behind a load balancer."""
 
 import json
+import re
 import subprocess
 
 from machines import LIMIT_S, OUTSIDE, address, wait_for
@@ -65,10 +66,14 @@ def load_balancer(site):
         return site.shell(f'{enter}; curl --fail --silent --show-error --max-time 3 --interface {client} --connect-to ::{target} '
                           f'--cacert ca.crt {url}/orgs --header "Authorization: Bearer $(cat admin-token)"', OUTSIDE, **options)
 
+    def is_blocked(client):
+        """Returns whether a connection to the node port is refused or times out."""
+        return re.search(r"curl: \((7|28)\)", request(client, "https://localhost", node_port, fails=True))
+
+    machine = address(1)
+    node_port = f"{machine}:30443"
     with site.second_release("balanced", {"service": {"type": "NodePort", "nodePort": 30443, "externalTrafficPolicy": "Local"},
                                           "networkPolicy": None, "nodeSelector": {"kubernetes.io/hostname": "node1"}}) as enter:
-        machine = address(1)
-        node_port = f"{machine}:30443"
         for client in CLIENT, STRANGER:
             site.shell(f"ip address add {client}/32 dev eth0", OUTSIDE)
             site.shell(f"ip route add {client} via {address(OUTSIDE)}", 1)
@@ -76,7 +81,7 @@ def load_balancer(site):
 
         assert "the network policy blocks all clients" in site.manual("Change values", before=enter)
         site.manual("Reach the API", before=enter)
-        wait_for("the policy to block the client", lambda: request(CLIENT, "https://localhost", node_port, fails=True))
+        wait_for("the policy to block the client", lambda: is_blocked(CLIENT))
 
         # This stands in for the load balancer's controller. kube-proxy forwards the address that it assigns.
         site.keep(example("Admin API behind a load balancer"), "balanced")
@@ -97,7 +102,7 @@ def load_balancer(site):
         wait_for("the node port", lambda: request(CLIENT, f"https://{machine}", node_port))
         assert "(60)" in request(CLIENT, "https://other.example", node_port, fails=True), "the certificate wasn't verified"
         # The source ranges don't apply to the node port, so only the policy blocks this client.
-        request(STRANGER, "https://peat.example", node_port, fails=True)
+        assert is_blocked(STRANGER)
         site.shell(f"{enter}; helm test peat-gateway; {UPGRADE} --set networkPolicy.enabled=false")
         wait_for("the open node port", lambda: request(STRANGER, "https://peat.example", node_port))
 
