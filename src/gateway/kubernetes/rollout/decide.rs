@@ -128,7 +128,7 @@ impl Repair {
             return Progress::Wait;
         }
         if !pods.iter().any(|pod| rollout.needs_update(pod)) {
-            return Progress::Done;
+            return self.retry_scheduling(workload, now);
         }
         if workload.is_serving() {
             self.outage_start = None;
@@ -146,6 +146,24 @@ impl Repair {
             self.last_deletion = Some(now);
         }
         Progress::Take(step)
+    }
+
+    /// Recreates the updated pods that are still unschedulable once the replaced ones are gone, and only once.
+    ///
+    /// If a replaced pod's anti-affinity was in their way, the scheduler can take five minutes to try them again.
+    fn retry_scheduling<'w>(&mut self, workload: &'w Workload, now: Instant) -> Progress<'w> {
+        let Workload { rollout, pods, .. } = workload;
+        let Some(last_deletion) = self.last_deletion else { return Progress::Done };
+        let occupies_machine =
+            |pod: &Pod| pod.is_outdated && pod.is_terminating() && !pod.is_unschedulable;
+        if pods.iter().any(occupies_machine) && now - last_deletion < RECOVERY_TIME {
+            return Progress::Wait;
+        }
+        self.last_deletion = None;
+        let is_waiting =
+            |pod: &&Pod| pod.is_updated && pod.is_unschedulable && !rollout.recreates_outdated(pod);
+        let waiting: Vec<&Pod> = pods.iter().filter(is_waiting).collect();
+        if waiting.is_empty() { Progress::Done } else { Progress::Take(Step::Delete(waiting)) }
     }
 }
 

@@ -40,6 +40,8 @@ pub(super) struct ModelPod {
     pub(super) revision: usize,
     /// Seconds since the pod was scheduled, or since its gateway last exited.
     uptime: Option<u32>,
+    /// Whether only another pod's anti-affinity has rejected it. The scheduler doesn't retry when that pod is deleted.
+    is_parked: bool,
     restarts: u32,
     terminates_in: Option<u32>,
     /// For how many more seconds the gateway stays stopped, or stays cut off.
@@ -186,9 +188,13 @@ impl Model {
         let is_exclusive = |pod: &ModelPod| self.templates[pod.revision] == Template::Exclusive;
         let Some(pod) = &self.pods[index] else { return };
         let mut scheduled = self.pods.iter().flatten().filter(|other| other.uptime.is_some());
-        let fits = self.templates[pod.revision] != Template::Unschedulable
-            && !scheduled.any(|other| is_exclusive(pod) || is_exclusive(other));
+        let is_parked =
+            pod.is_parked || (!is_exclusive(pod) && scheduled.clone().any(is_exclusive));
+        let is_crowded = is_exclusive(pod) && scheduled.next().is_some();
+        let fits =
+            self.templates[pod.revision] != Template::Unschedulable && !is_parked && !is_crowded;
         let Some(pod) = &mut self.pods[index] else { return };
+        pod.is_parked = is_parked;
         if let Some(seconds) = pod.terminates_in {
             pod.terminates_in = seconds.checked_sub(1);
             self.pods[index].take_if(|pod| pod.terminates_in.is_none());
@@ -359,6 +365,7 @@ impl ModelPod {
         Self {
             revision,
             uptime: None,
+            is_parked: false,
             restarts: 0,
             terminates_in: None,
             stopped_for: 0,
