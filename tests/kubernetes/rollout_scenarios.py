@@ -154,6 +154,7 @@ def rejected_value(site):
         with others_untouched(site, PODS[2]):
             site.shell(f"{UPGRADE} {REJECTED}")
             wait_rejected(PODS[2])
+            wait_for("a pause, so that no other pod is recreated from that template", lambda: pause_reason(site))
             Rollout(site, site.block("Recover from a bad configuration")).finish()
         with others_untouched(site, PODS[0]):
             with down(site, PODS[0]):
@@ -172,7 +173,7 @@ def forced_rollout(site):
         site.manual("Force a rollout")
         wait_for("pod 2 to restart", lambda: instances(site, PODS[2:]) != before)
     site.shell(STATUS)
-    site.manual("Force a rollout", 1)
+    site.manual("Force a rollout", 2)
     site.settled()
     assert site.get("statefulset peat-gateway")["metadata"]["annotations"]["peat-gateway/guard-rollouts"] == "true"
 
@@ -180,6 +181,7 @@ def forced_rollout(site):
 def install_again(site, chart_and_options):
     site.manual("Uninstall")
     site.manual("Uninstall", 1)
+    site.reset_values()
     site.shell(f"helm install peat-gateway {chart_and_options} --values values.yaml --wait")
     site.manual("Reach the API")
     site.cli("org create acme --display-name Acme")
@@ -210,7 +212,8 @@ def upgrade(site):
             wait_reported(site, "the rollout is waiting")
         rollout.finish()
         Rollout(site, "helm rollback peat-gateway --wait").finish()
-        site.manual("Upgrade and restart", before=f"VERSION={images.VERSION}")
+        site.keep({"image": {"tag": images.VERSION}})
+        site.manual("Upgrade and restart")
         assert not outdated_pods(site)
         assert site.settled()["cluster_id"] == cluster
         with down(site, PODS[0]):

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import gitops_scenarios
 import namespace_scenarios
+import repair_scenarios
 import rollout_scenarios as rollouts
 from machines import OUTSIDE, address, wait_for
-from release import NODE_PODS, UPGRADE, example
+from release import HOST, NODE_PODS, UPGRADE, example
 from values_scenario import usual_values
 
 
@@ -210,6 +211,7 @@ def lost_quorum(site):
 def restore(site):
     site.manual("File sinks and backups")
     site.change(example("File sinks and backups"))
+    site.shell("kubectl exec peat-gateway-0 -- peat-gateway api-token create prometheus --role monitor --valid-for 365d > old.token")
     site.manual("File sinks and backups", 1)
     cluster = site.settled()["cluster_id"]
     site.shell(f"kubectl delete pvc --selector app.kubernetes.io/component=node --wait=false; kubectl delete {NODE_PODS}")
@@ -217,6 +219,11 @@ def restore(site):
              lambda: cluster in site.shell("kubectl exec peat-gateway-0 -- peat-gateway ready", fails=True))
     site.manual("Restore a backup")
     site.settled()
+    site.manual("Restore a backup", 1)
+    scrape = f"curl --silent --show-error --fail --cacert ca.crt https://{HOST}:8080/metrics --oauth2-bearer"
+    assert "401" in site.shell(f'{scrape} "$(cat old.token)"', fails=True)
+    wait_for("the new scrape token to work",
+             lambda: site.shell(f'{scrape} "$(kubectl get secret peat-metrics --output jsonpath={{.data.token}} | base64 -d)"'))
     site.cli("org get acme")
 
 
@@ -241,5 +248,5 @@ def reinstall(site):
 # The selectable scenarios; `install` always runs first.
 ALL = [restart, rollouts.pod_down, rollouts.rejected_value, rollouts.overlapping_rollouts, rollouts.machine_down,
        rollouts.forced_rollout, delete_leader, lost_volume, scale, grow_volumes, drain, lost_machine, mesh, network, lost_quorum, restore,
-       uds, reinstall, usual_values, *namespace_scenarios.ALL, *gitops_scenarios.ALL,
+       uds, reinstall, usual_values, *namespace_scenarios.ALL, *repair_scenarios.ALL, *gitops_scenarios.ALL,
        rollouts.without_kubernetes_api, rollouts.upgrade]

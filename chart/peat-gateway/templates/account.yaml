@@ -40,7 +40,7 @@ rules:
     resourceNames: {{ toJson $pods }}
     verbs: [get, patch]
   {{- if include "peat.guardsRollouts" . }}
-  {{- include "peat.rolloutRules" (list $name $pods) | nindent 2 }}
+  {{- include "peat.rolloutRules" (list . $pods) | nindent 2 }}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

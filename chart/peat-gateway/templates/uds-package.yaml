@@ -113,6 +113,10 @@ spec:
         selector: {{- include "peat.releaseLabels" . | nindent 10 }}
           app.kubernetes.io/component: secrets
         remoteGenerated: KubeAPI
+      - description: Kubernetes API for the repair Job
+        direction: Egress
+        selector: {{- include "peat.componentLabels" (list . "repair") | nindent 10 }}
+        remoteGenerated: KubeAPI
       - description: SSO through the tenant gateway
         direction: Egress
         selector: {{ $nodes }}
