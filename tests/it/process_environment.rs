@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::support::api::Api;
 use crate::support::cli::{finish, run, text};
-use crate::support::cluster::{ADMIN_TOKEN, Cluster, command};
+use crate::support::cluster::{ADMIN_TOKEN, BINARY, Cluster, command};
 use crate::support::{self, ports, wait_for};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -256,4 +256,20 @@ fn idle_clients_do_not_exhaust_the_file_descriptors_that_storage_needs() {
         }
         assert!(!cluster.nodes[0].has_exited(), "{}", cluster.nodes[0].log_tail());
     });
+}
+
+#[test]
+fn a_data_directory_that_is_not_writable_is_reported_with_a_remedy() {
+    let volume = tempfile::tempdir().unwrap();
+    std::fs::set_permissions(volume.path(), std::fs::Permissions::from_mode(0o555)).unwrap();
+    let user = rustix::process::geteuid();
+    for directory in [volume.path().to_owned(), volume.path().join("data")] {
+        // Root ignores file modes unless it gives up that capability.
+        let mut serve = std::process::Command::new("setpriv");
+        serve.env_clear().args(user.is_root().then_some("--bounding-set=-dac_override"));
+        serve.args([BINARY, "serve", "--bind", "127.0.0.1:0", "--data-dir", text(&directory)]);
+        let stderr = finish(serve).failed(1);
+        assert!(stderr.contains("Permission denied"), "{stderr}");
+        assert!(stderr.contains(&format!("chown -R {}:", user.as_raw())), "{stderr}");
+    }
 }
