@@ -72,6 +72,48 @@ fn the_packaged_alert_rules_are_the_charts_without_placeholders() {
     assert!(run(&["three"]).failed(2).contains("usage"));
 }
 
+/// Links a program against a stand-in for `library` whose only symbol has `version`, and returns the check's result.
+fn check_portable(library: &str, version: &str, linker_flags: &str) -> cli::CommandOutput {
+    let directory = tempfile::tempdir().expect("a directory");
+    let script = format!(
+        "echo '{version} {{ f; }};' > versions
+        echo 'void f(void) {{}}' | cc -xc - -shared -nostdlib -o {library} -Wl,--version-script=versions
+        echo 'void f(void); void _start(void) {{ f(); }}' | cc -xc - -xnone {library} -nostdlib -o program {linker_flags}
+        \"$0\" program"
+    );
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", &script]).arg(root().join(".ci/lib/check-portable"));
+    shell.current_dir(directory.path());
+    cli::finish(shell)
+}
+
+#[test]
+fn a_release_binary_may_need_nothing_but_glibc_2_28() {
+    for version in ["GLIBC_2.2.5", "GLIBC_2.9", "GLIBC_2.28"] {
+        let accepted = check_portable("libc.so.6", version, "");
+        assert_eq!(accepted.code, 0, "{accepted:?}");
+    }
+    for (library, version, linker_flags, excess) in [
+        ("libc.so.6", "GLIBC_2.29", "", "the symbol version GLIBC_2.29"),
+        ("libm.so.6", "GLIBC_2.100", "", "the symbol version GLIBC_2.100"),
+        ("libc.so.6", "GLIBC_PRIVATE", "", "the symbol version GLIBC_PRIVATE"),
+        ("libstdc++.so.6", "GLIBCXX_3.4", "", "the library [libstdc++.so.6]"),
+        ("libcrypto.so.3", "GLIBC_2.17", "", "the library [libcrypto.so.3]"),
+        ("libc.so.6", "GLIBC_2.17", "-Wl,-rpath,/opt", "the search path [/opt]"),
+    ] {
+        let problems = check_portable(library, version, linker_flags).failed(1);
+        assert!(problems.contains(excess), "{problems}");
+    }
+}
+
+#[test]
+fn both_images_have_the_same_files_and_configuration() {
+    let dockerfile = fs::read_to_string(root().join("Dockerfile")).unwrap();
+    let (distroless, released) = dockerfile.rsplit_once("\n\nFROM base\n").unwrap();
+    let (_, shared) = distroless.rsplit_once("ENV PATH=/usr/local/bin\n").unwrap();
+    assert_eq!(shared, released.trim_end());
+}
+
 /// Returns the paths of the array schemas that client generators can't handle.
 fn tuples(value: &Value, path: &str) -> Vec<String> {
     let children: Vec<(String, &Value)> = match value {
