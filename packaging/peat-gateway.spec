@@ -1,0 +1,65 @@
+# Packages the files that .ci/package has collected. .ci/lib/rpm defines `tree` and `gateway_version`.
+
+# The files are already stripped and compressed.
+%global __os_install_post %{nil}
+%global debug_package %{nil}
+%global _build_id_links none
+%global _build_name_fmt %%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm
+# A host in FIPS mode rejects MD5 digests.
+%global _binary_filedigest_algorithm 8
+# Packages of the same binary and commit are identical.
+%global _buildhost localhost
+%global use_source_date_epoch_as_buildtime 1
+%global clamp_mtime_to_source_date_epoch 1
+
+Name: peat-gateway
+Version: %{gateway_version}
+Release: 1
+Summary: Control plane for Peat meshes
+License: Apache-2.0
+# rpmbuild adds the libraries. The unit reloads with util-linux's kill, and alert-rules uses sed.
+Requires: ca-certificates, sed, util-linux
+Requires(post): coreutils, glibc-common, shadow-utils
+
+%description
+peat-gateway enrolls field devices in their peer-to-peer networks, and streams
+every change to their documents into Kafka, NATS, Redis, Postgres, webhooks or
+files. It includes the admin UI and the command-line client.
+
+%install
+cp -a '%{tree}/.' '%{buildroot}'
+
+# The service is neither started nor restarted: a node's cluster must be configured before its first start, and the
+# nodes of a cluster are upgraded one at a time.
+%post
+/usr/share/peat-gateway/setup-service || exit
+if [ "$1" = 1 ]; then
+    echo "Review /etc/peat-gateway/config.toml, then run: systemctl enable --now peat-gateway"
+else
+    echo "A running node keeps its old version until you run: systemctl restart peat-gateway"
+fi
+
+%preun
+if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then systemctl disable --now peat-gateway.service || true; fi
+
+%postun
+if [ "$1" = 0 ] && [ -d /var/lib/peat-gateway ]; then echo "Keeping the data in /var/lib/peat-gateway"; fi
+if [ -d /run/systemd/system ]; then systemctl daemon-reload || true; fi
+
+# The package owns neither the data nor the secrets, so erasing it keeps them, and the user that owns them. The data holds the
+# only copy of each mesh's root key.
+%files
+%defattr(-,root,root,-)
+%dir /etc/peat-gateway
+%config(noreplace) /etc/peat-gateway/config.toml
+/usr/bin/peat-gateway*
+/usr/lib/systemd/system/peat-gateway.service
+/usr/share/bash-completion/completions/peat-gateway
+/usr/share/fish/vendor_completions.d/peat-gateway.fish
+/usr/share/zsh/site-functions/_peat-gateway
+/usr/share/man/man1/peat-gateway*
+/usr/share/peat-gateway
+%dir /usr/share/doc/peat-gateway
+%license /usr/share/doc/peat-gateway/copyright
+/usr/share/doc/peat-gateway/README.md
+/usr/share/doc/peat-gateway/docs
