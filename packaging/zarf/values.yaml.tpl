@@ -115,7 +115,7 @@ expression that failed, so each message is built before `fail`.
   {{- end }}
 {{- end }}
 {{- with keys $omitted | sortAlpha | join "," }}
-  {{- $problem := printf "this deployment omits values of the installed release, so nothing was changed: deploy from the directory with your zarf-config.toml, or return them to their defaults with --set-variables RESET=%s" . }}
+  {{- $problem := printf "this deployment omits values of the installed release, which was left unchanged: deploy from the directory with your zarf-config.toml, or return them to their defaults with --set-variables RESET=%s" . }}
   {{- fail $problem }}
 {{- end }}
 
