@@ -190,7 +190,10 @@ fn totals(line: &str) -> Option<[u64; 4]> {
 /// Checks the manual's queries, and the devices on each kind of link.
 fn check_fleet(dev: &mut Dev, port: u16) {
     let query = |more: &[&str]| listed(port, &[&["document", "query", "field"], more].concat());
-    assert_eq!(query(&["--bbox", "11.3,48.0,11.8,48.3"]).len(), 12);
+    // On a busy machine, truck-3 is out of range before its first position arrives.
+    dev.wait_line("a position of each device", |line| {
+        totals(line).is_some() && query(&["--bbox", "11.3,48.0,11.8,48.3"]).len() == 12
+    });
     assert!(!query(&["--collection", "units", "--filter", "battery lt 20"]).is_empty());
     query(&["--at", "30s"]);
     assert_eq!(listed(port, &["device", "list", "field"]).len(), 12);

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::webhooks::{received, receiver, site};
 use crate::support::certificates::{CA, CERT, TestCa};
+use crate::support::cluster::Cluster;
 use crate::support::site::{Site, TIMEOUT, run};
 use crate::support::webhook::Receiver;
 use crate::support::{self, previous, wait_for};
@@ -174,11 +175,10 @@ fn previous_build_and_this_one_list_each_others_problems() {
         return;
     };
     run(async || {
-        let mut site = site(3).await;
-        site.cluster.nodes[1].stop();
-        site.cluster.nodes[1].binary = old;
-        site.cluster.start_all();
-        site.cluster.wait_ready().await;
+        // A cluster of new builds would start at a version that the old one can't join.
+        let mut cluster = Cluster::prepare(3);
+        cluster.nodes[1].binary = old;
+        let site = Site::start_prepared(cluster, Vec::new()).await;
         add_expired_ca(&site);
         for node in 0..3 {
             let api = site.cluster.api(node);

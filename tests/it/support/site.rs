@@ -30,8 +30,15 @@ pub fn run(scenario: impl AsyncFnOnce()) {
 
 impl Site {
     /// The nodes and the operator's shell both get `variables`.
-    pub async fn start(nodes: usize, mut variables: Vec<(&'static str, String)>) -> Self {
-        let mut cluster = Cluster::prepare(nodes);
+    pub async fn start(nodes: usize, variables: Vec<(&'static str, String)>) -> Self {
+        Self::start_prepared(Cluster::prepare(nodes), variables).await
+    }
+
+    /// Like [`Self::start`], for nodes that differ from each other.
+    pub async fn start_prepared(
+        mut cluster: Cluster,
+        mut variables: Vec<(&'static str, String)>,
+    ) -> Self {
         let home = tempfile::tempdir().expect("a directory");
         let mesh = cluster.nodes[0].mesh_address().to_owned();
         variables.push(("PEAT_MESH_BIND", mesh.clone()));
