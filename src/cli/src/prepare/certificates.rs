@@ -196,7 +196,7 @@ impl<'a> Source<'a> {
                     Ok(verified) => return Ok(verified),
                     Err(error) => {
                         let action = format!("use {} as", path.display());
-                        first_failure.get_or_insert(self.failure(&action, host, &error));
+                        first_failure.get_or_insert_with(|| self.failure(&action, host, &error));
                     }
                 }
             }

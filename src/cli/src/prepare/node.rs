@@ -112,7 +112,7 @@ fn defaults() -> Table {
 
 fn set_addresses(config: &mut Table, host: &Host) {
     // `[::]` includes IPv4, and also works on a machine without IPv6.
-    let address = host.loopback().unwrap_or(Ipv6Addr::UNSPECIFIED.into());
+    let address = host.loopback().unwrap_or_else(|| Ipv6Addr::UNSPECIFIED.into());
     let bind = |port| Value::from(SocketAddr::new(address, port).to_string());
     let gateway = section(config, "gateway");
     gateway.insert("bind".into(), bind(API_PORT));

@@ -73,7 +73,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         set.wait_until_no_pod_fails().await;
     }
     let resumed = set.client.patch(JOB, &job, json!({ "spec": { "suspend": false } })).await;
-    repaired.and(resumed.map_err(|error| failure(&error.into())))
+    repaired?;
+    resumed.map_err(|error| failure(&error.into()))
 }
 
 fn failure(error: &ReconcileError) -> Failure {

@@ -179,7 +179,8 @@ impl Model {
 
     pub(super) fn delete(&mut self, index: usize) {
         let Some(pod) = &mut self.pods[index] else { return };
-        pod.terminates_in.get_or_insert(if pod.uptime.is_some() { TERMINATION_S } else { 0 });
+        let seconds = if pod.uptime.is_some() { TERMINATION_S } else { 0 };
+        pod.terminates_in.get_or_insert(seconds);
         pod.is_ready = false;
     }
 
@@ -200,7 +201,7 @@ impl Model {
             self.pods[index].take_if(|pod| pod.terminates_in.is_none());
             return;
         }
-        pod.uptime = pod.uptime.map(|seconds| seconds + 1).or(fits.then_some(0));
+        pod.uptime = pod.uptime.map(|seconds| seconds + 1).or_else(|| fits.then_some(0));
         pod.cut_for = pod.cut_for.saturating_sub(1);
         if self.templates[pod.revision] == Template::Crashes && pod.uptime == Some(2) {
             pod.stopped_for = 10;
