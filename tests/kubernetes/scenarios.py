@@ -76,6 +76,11 @@ def grow_volumes(site):
         claims += site.get("statefulset peat-gateway")["spec"]["volumeClaimTemplates"]
         return {claim["spec"]["resources"]["requests"]["storage"] for claim in claims}
 
+    # An earlier `kubectl rollout restart` has left an annotation in the template, which a new StatefulSet would lack.
+    site.shell("kubectl patch statefulset peat-gateway --patch "
+               "'spec: {template: {metadata: {annotations: {kubectl.kubernetes.io/restartedAt: null}}}}'; " + rollouts.STATUS)
+    wait_for("all pods to have the chart's template", lambda: not rollouts.outdated_pods(site))
+    site.settled()
     before = pod_ids(site)
     site.keep({"persistence": {"size": "20Gi"}})
     assert "#grow-the-volumes" in site.manual("Change values", fails=True)
