@@ -77,6 +77,7 @@ fn invalid_arguments_are_rejected_before_anything_is_written() {
         ("a --backup-dir nfs://server/backups", "isn't supported"),
         ("a --kek-file short", "kek"),
         ("a --admin-token-file short", "admin_token"),
+        ("a --valid-for 365", "at least one day"),
         ("a --from nowhere", "has no cluster.toml"),
     ] {
         home.rejects(&format!("--dir site {options}"), 2, reason);

@@ -62,7 +62,7 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     aws_credentials: Option<PathBuf>,
     /// Lifetime of issued certificates, such as 365d [default: until the CA expires, up to ten years]
-    #[arg(long, value_name = "TIME", value_parser = seconds_within(DAY_SECS..=3650 * DAY_SECS))]
+    #[arg(long, value_name = "TIME", value_parser = seconds_within(1..=3650 * DAY_SECS))]
     valid_for: Option<u64>,
     /// Name of the context to save [default: the name of the first prepared directory]
     #[arg(long, value_name = "NAME", value_parser = context_name)]
@@ -149,6 +149,12 @@ fn manifest(
     check_hosts(&manifest.nodes)?;
     if !arguments.api_name.is_empty() {
         manifest.api_names = parse(&arguments.api_name)?;
+    }
+    // A bare number means seconds, whereas OpenSSL's users are used to days.
+    if let Some(secs) = arguments.valid_for.filter(|secs| *secs < DAY_SECS) {
+        return Err(invalid(format!(
+            "--valid-for is {secs} seconds; use at least one day, such as 365d"
+        )));
     }
     manifest.valid_for_secs = arguments.valid_for.or(manifest.valid_for_secs);
     if let Some(name) = &arguments.context {
