@@ -1,4 +1,4 @@
-"""Releases of one pod in namespaces of their own: under a quota and a policy, and behind a load balancer."""
+"""Releases in namespaces of their own: under a quota and a policy, behind a load balancer, and moved to another."""
 
 import json
 import re
@@ -12,6 +12,7 @@ QUOTA = "pods=2,requests.cpu=1100m,limits.cpu=2100m,requests.memory=2176Mi,limit
 LOAD_BALANCER = "198.51.100.1"
 # The manual's example allows only the first.
 CLIENT, STRANGER = "192.0.2.10", "203.0.113.10"
+SECRETS = ["kek", "admin-token", "cluster-token", "peer-tls", "api-tls"]
 
 
 def label_policy(namespace):
@@ -112,4 +113,43 @@ def load_balancer(site):
         site.shell(f"ip route delete {LOAD_BALANCER}", OUTSIDE)
 
 
-ALL = [governed_namespace, load_balancer]
+def move_to_another_namespace(site):
+    def cli(enter, line):
+        return json.loads(site.shell(f"{enter}; kubectl exec peat-gateway-0 -- peat-gateway {line} --output json"))
+
+    def members(enter, namespace):
+        """Waits until three voters are reachable under the namespace's names, and returns the cluster's and their IDs."""
+        def probe():
+            status = cli(enter, "cluster status")
+            voters = [node["node_id"] for node in status["nodes"]
+                      if node["voter"] and node["reachable"] and f".{namespace}.svc" in node["peer_address"]]
+            assert len(voters) == len(status["nodes"]) == 3, status
+            return status["cluster_id"], sorted(voters)
+
+        return wait_for(f"three voters in {namespace}", probe)
+
+    def copy(original):
+        metadata = {key: original["metadata"][key] for key in ("name", "labels")} | {"namespace": "after"}
+        return {key: value for key, value in original.items() if key != "status"} | {"metadata": metadata}
+
+    with site.second_release("before", {"replicas": 3}) as old, site.second_release("after", {"replicas": 3}) as new:
+        site.manual("Change values", before=old)
+        cli(old, "org create moved")
+        cli(old, "formation create field --org moved")
+        before = members(old, "before")
+
+        claims = site.get("pvc --namespace before")["items"]
+        volumes = " ".join(claim["spec"]["volumeName"] for claim in claims)
+        site.shell(f"kubectl patch pv {volumes} --patch 'spec: {{persistentVolumeReclaimPolicy: Retain}}'")
+        site.apply(*(copy(site.get(f"secret peat-gateway-{name} --namespace before")) for name in SECRETS))
+        site.manual("Uninstall", before=old)
+        site.shell(f"{old}; kubectl delete pvc --all; kubectl patch pv {volumes} --patch 'spec: {{claimRef: null}}'")
+        site.apply(*map(copy, claims))
+        site.manual("Change values", before=new)
+
+        assert members(new, "after") == before
+        cli(new, "formation get field --org moved")
+        site.shell(f"{new}; helm test peat-gateway")
+
+
+ALL = [governed_namespace, load_balancer, move_to_another_namespace]
