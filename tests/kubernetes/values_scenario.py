@@ -9,6 +9,8 @@ RESTRICTED = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"
 BUSYBOX = {"image": "localhost/busybox:1", "securityContext": RESTRICTED, "volumeMounts": [{"name": "scratch", "mountPath": "/scratch"}]}
 VALUES = {
     "replicas": 1,
+    # The machine that `affinity` selects may also run a pod of the first release, and needs room for the test pod.
+    "resources": {"requests": {"cpu": "100m"}},
     "nameOverride": "hub",
     "fullnameOverride": "a-name-that-is-much-too-long-for-the-pods-of-a-stateful-set-and-its-jobs",
     "serviceAccount": {"create": False, "name": "existing"},
