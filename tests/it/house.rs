@@ -78,26 +78,37 @@ fn dependencies_point_one_way() {
         normal(package).into_iter().filter(|name| name.starts_with("peat-gateway")).collect()
     };
     let set = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-    assert_eq!(ours("peat-gateway-state"), BTreeSet::new());
+    assert_eq!(ours("peat-gateway-crypto"), BTreeSet::new());
+    assert_eq!(ours("peat-gateway-state"), set(&["peat-gateway-crypto"]));
     assert_eq!(ours("peat-gateway-proto"), BTreeSet::new());
-    assert_eq!(ours("peat-gateway-mesh"), BTreeSet::new());
+    assert_eq!(ours("peat-gateway-mesh"), set(&["peat-gateway-crypto"]));
     assert_eq!(ours("peat-gateway-identity-types"), BTreeSet::new());
-    assert_eq!(ours("peat-gateway-identity"), set(&["peat-gateway-identity-types"]));
-    assert_eq!(ours("peat-gateway-materialized"), set(&["peat-gateway-mesh"]));
+    assert_eq!(
+        ours("peat-gateway-identity"),
+        set(&["peat-gateway-crypto", "peat-gateway-identity-types"])
+    );
+    assert_eq!(
+        ours("peat-gateway-materialized"),
+        set(&["peat-gateway-crypto", "peat-gateway-mesh"])
+    );
     // The chaos suite judges the product from outside, by a model of its own.
     assert_eq!(ours("peat-gateway-jepsen"), set(&["peat-gateway-harness"]));
     assert_eq!(ours("peat-gateway-harness"), BTreeSet::new());
     assert_eq!(ours("peat-gateway-scim"), BTreeSet::new());
     assert_eq!(ours("peat-gateway-metrics"), BTreeSet::new());
     // Programs that use the client must not have to build RocksDB.
-    assert_eq!(ours("peat-gateway-client"), set(&["peat-gateway-api-types"]));
+    assert_eq!(
+        ours("peat-gateway-client"),
+        set(&["peat-gateway-api-types", "peat-gateway-crypto"])
+    );
     assert_eq!(
         ours("peat-gateway-api-types"),
-        set(&["peat-gateway-identity-types", "peat-gateway-state"])
+        set(&["peat-gateway-crypto", "peat-gateway-identity-types", "peat-gateway-state"])
     );
     assert_eq!(ours("peat-gateway-trace"), BTreeSet::new());
-    assert_eq!(ours("peat-gateway-host"), BTreeSet::new());
+    assert_eq!(ours("peat-gateway-host"), set(&["peat-gateway-crypto"]));
     let below = set(&[
+        "peat-gateway-crypto",
         "peat-gateway-host",
         "peat-gateway-proto",
         "peat-gateway-state",

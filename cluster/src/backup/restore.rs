@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
+use peat_gateway_crypto::internal::random;
 use peat_gateway_state::apply::restore::{Backup, Facts};
 use peat_gateway_state::command::Actor;
 use peat_gateway_state::ids::NodeId;
@@ -172,6 +173,6 @@ fn free_name(folder: &Path, wanted: &str) -> String {
 /// Generates a random cluster ID.
 pub(super) fn generate_cluster_id() -> Result<[u8; 16], SnapshotError> {
     let mut id = [0; 16];
-    getrandom::fill(&mut id).map_err(|error| SnapshotError::Failed(error.to_string()))?;
+    random::fill(&mut id).map_err(|error| SnapshotError::Failed(error.to_string()))?;
     Ok(id)
 }

@@ -7,6 +7,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use peat_gateway_crypto::internal::random;
 use peat_gateway_proto::cluster as proto;
 use thiserror::Error;
 use tonic::{Code, Status};
@@ -54,7 +55,7 @@ pub(crate) struct IdentifiedNode {
 #[derive(Debug, Error)]
 pub(crate) enum IdentifyError {
     #[error(transparent)]
-    Challenge(getrandom::Error),
+    Challenge(random::Error),
     #[error(transparent)]
     Address(#[from] InvalidAddress),
     #[error(transparent)]
@@ -108,7 +109,7 @@ impl HandshakeClient {
     /// Queries a node for its identity.
     pub(crate) async fn identify(&self, address: &str) -> Result<IdentifiedNode, IdentifyError> {
         let mut challenge = [0; 32];
-        getrandom::fill(&mut challenge).map_err(IdentifyError::Challenge)?;
+        random::fill(&mut challenge).map_err(IdentifyError::Challenge)?;
         let mut client = self.peers.unidentified_client(address)?;
         let call = client.identify(proto::IdentifyRequest {
             token_proof: self.token.identify(&challenge).as_bytes().to_vec().into(),

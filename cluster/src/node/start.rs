@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
+use peat_gateway_crypto::internal::random;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -204,7 +205,7 @@ impl Node {
             jumps: Arc::new(JumpDetector::new(clocks.clone(), index_at_startup > 0)),
             clocks,
             started: std::time::Instant::now(),
-            boot_id: getrandom::u64().map_err(|error| StartError::Consensus(error.to_string()))?,
+            boot_id: random::u64().map_err(|error| StartError::Consensus(error.to_string()))?,
             disk,
             other_clusters: other_clusters(&config, guard, &bootstrap_mode, index_at_startup),
             raft,

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
 use std::{fs, io};
 
+use peat_gateway_crypto::internal::random;
 use peat_gateway_proto::stored as proto;
 use peat_gateway_state::{Family, codec};
 use prost::Message;
@@ -229,7 +230,7 @@ fn identify(
 
 pub(super) fn new_node_id(directory: &Directory) -> Result<u64, StartError> {
     loop {
-        let id = directory.check(getrandom::u64(), "get random bytes for the node ID")?;
+        let id = directory.check(random::u64(), "get random bytes for the node ID")?;
         if id != 0 {
             return Ok(id);
         }

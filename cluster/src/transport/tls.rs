@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
-use blake3::Hash;
+use peat_gateway_crypto::internal::{sha256, tls};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::CryptoProvider;
@@ -52,7 +52,7 @@ struct Loaded {
     client: Arc<ClientConfig>,
     /// When this node's certificate expires.
     expires: SystemTime,
-    content: Hash,
+    content: [u8; sha256::DIGEST_BYTES],
 }
 
 /// Validates the peer certificate files without starting a node. `own_address` is the `host:port`
@@ -178,13 +178,13 @@ impl Contents {
         })
     }
 
-    fn hash(&self) -> Hash {
-        let mut hasher = blake3::Hasher::new();
+    fn hash(&self) -> [u8; sha256::DIGEST_BYTES] {
+        let mut hasher = sha256::Hasher::new();
         for part in [&self.ca, &self.cert, &*self.key] {
-            hasher.update(&(part.len() as u64).to_be_bytes());
+            hasher.update((part.len() as u64).to_be_bytes());
             hasher.update(part);
         }
-        hasher.finalize()
+        hasher.finish()
     }
 
     /// Builds the client and server configurations, and a checker that verifies certificates as a
@@ -203,7 +203,7 @@ impl Contents {
         }
         let roots = Arc::new(roots);
         let expires = validity_period(&chain[0]).map_err(|error| invalid(&files.cert, error))?.end;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = tls::provider();
         let checker = Checker::new(&roots, &provider, &chain, &files.cert)?;
         let server = server_config(&checker, &provider, &chain, &key)
             .map_err(|error| unusable(&files.key, error))?;

@@ -2,67 +2,53 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use blake3::Hash;
-
-/// Domain separation context for the derived key. Must never change.
-const KEY_CONTEXT: &str = "peat-gateway 2026-11 cluster token";
+use peat_gateway_crypto::internal::cluster_token::{Key, Proof};
 
 /// A key derived from the cluster token. A replacement affects all clones.
 #[derive(Clone)]
-pub(crate) struct TokenKey(Arc<RwLock<[u8; 32]>>);
+pub(crate) struct TokenKey(Arc<RwLock<Key>>);
 
 impl TokenKey {
     /// Derives the key. Any token works, even an empty one, provided that all nodes share it.
     pub(crate) fn new(token: &str) -> Self {
-        Self(Arc::new(RwLock::new(derive(token))))
+        Self(Arc::new(RwLock::new(Key::derive(token))))
     }
 
     /// Replaces the token. Returns `false` if it is unchanged.
     pub(crate) fn replace(&self, token: &str) -> bool {
-        let new = derive(token);
+        let new = Key::derive(token);
         let mut key = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        std::mem::replace(&mut *key, new) != new
+        std::mem::replace(&mut *key, new.clone()) != new
     }
 
     /// Authenticates a request for a node's identity.
-    pub(crate) fn identify(&self, challenge: &[u8]) -> Hash {
+    pub(crate) fn identify(&self, challenge: &[u8]) -> Proof {
         self.proof(b"identify", &[challenge])
     }
 
     /// Authenticates the response to a request for a node's identity.
-    pub(crate) fn identified(&self, challenge: &[u8], node_id: u64) -> Hash {
+    pub(crate) fn identified(&self, challenge: &[u8], node_id: u64) -> Proof {
         self.proof(b"identified", &[challenge, &node_id.to_be_bytes()])
     }
 
     /// Authenticates a request that a node store a cluster ID.
-    pub(crate) fn adopt(&self, cluster_id: &[u8], node_id: u64) -> Hash {
+    pub(crate) fn adopt(&self, cluster_id: &[u8], node_id: u64) -> Proof {
         self.proof(b"adopt", &[cluster_id, &node_id.to_be_bytes()])
     }
 
     /// Authenticates a new node's join request.
-    pub(crate) fn join(&self, cluster_id: &[u8], node_id: u64, peer_address: &str) -> Hash {
+    pub(crate) fn join(&self, cluster_id: &[u8], node_id: u64, peer_address: &str) -> Proof {
         self.proof(b"join", &[cluster_id, &node_id.to_be_bytes(), peer_address.as_bytes()])
     }
 
-    fn proof(&self, what: &[u8], parts: &[&[u8]]) -> Hash {
-        let key = *self.0.read().unwrap_or_else(PoisonError::into_inner);
-        let mut hasher = blake3::Hasher::new_keyed(&key);
-        for part in std::iter::once(&what).chain(parts) {
-            // The length prefix makes the boundaries between parts unambiguous.
-            hasher.update(&(part.len() as u64).to_be_bytes());
-            hasher.update(part);
-        }
-        hasher.finalize()
+    fn proof(&self, kind: &[u8], parts: &[&[u8]]) -> Proof {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).prove(kind, parts)
     }
 }
 
-fn derive(token: &str) -> [u8; 32] {
-    blake3::derive_key(KEY_CONTEXT, token.as_bytes())
-}
-
 /// Verifies a proof received from a peer, in constant time.
-pub(crate) fn proves(expected: &Hash, given: &[u8]) -> bool {
-    <[u8; 32]>::try_from(given).is_ok_and(|given| *expected == given)
+pub(crate) fn proves(expected: &Proof, given: &[u8]) -> bool {
+    expected.matches(given)
 }
 
 #[cfg(test)]
@@ -93,8 +79,9 @@ mod tests {
     #[test]
     fn request_proof_is_not_a_valid_response_proof() {
         let key = TokenKey::new("secret");
-        assert_ne!(key.identify(b"challenge"), key.identified(b"challenge", 7));
-        assert_ne!(key.identified(b"challenge", 7), key.identified(b"challenge", 8));
-        assert_ne!(key.adopt(b"one", 7), key.adopt(b"two", 7));
+        let response = key.identified(b"challenge", 7);
+        assert!(!proves(&key.identify(b"challenge"), response.as_bytes()));
+        assert!(!proves(&key.identified(b"challenge", 8), response.as_bytes()));
+        assert!(!proves(&key.adopt(b"one", 7), key.adopt(b"two", 7).as_bytes()));
     }
 }

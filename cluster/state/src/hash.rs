@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
-use ring::digest::{Context, SHA256};
+use peat_gateway_crypto::internal::{checksum, sha256};
 
 use crate::ids::Hash32;
 use crate::space::Space;
@@ -68,7 +68,7 @@ impl StateHash {
 
     /// Returns a single hash over all key spaces, which nodes compare with each other.
     pub fn digest(&self) -> Hash32 {
-        let mut hasher = blake3::Hasher::new();
+        let mut hasher = checksum::Blake3::new();
         for space in Space::ALL {
             let sum = self.space(*space);
             if sum != Hash32::default() || ALWAYS_COUNTED.contains(&space.byte()) {
@@ -76,7 +76,7 @@ impl StateHash {
                 hasher.update(&sum.0);
             }
         }
-        Hash32(*hasher.finalize().as_bytes())
+        Hash32(hasher.finish())
     }
 }
 
@@ -104,23 +104,18 @@ fn row_number(space: Space, key: &[u8], value: &[u8]) -> [u8; 32] {
             row[end..end + part.len()].copy_from_slice(part);
             end += part.len();
         }
-        return *blake3::hash(&row[..end]).as_bytes();
+        return checksum::blake3(&row[..end]);
     }
-    let mut hasher = blake3::Hasher::new();
+    let mut hasher = checksum::Blake3::new();
     for part in parts {
         hasher.update(part);
     }
-    *hasher.finalize().as_bytes()
+    hasher.finish()
 }
 
 /// SHA-256 of the concatenated parts.
 pub(crate) fn sha256<'p>(parts: impl IntoIterator<Item = &'p [u8]>) -> Hash32 {
-    let mut hasher = Context::new(&SHA256);
-    parts.into_iter().for_each(|part| hasher.update(part));
-    let mut hash = Hash32::default();
-    // Both have 32 bytes.
-    hash.0.copy_from_slice(hasher.finish().as_ref());
-    hash
+    Hash32(sha256::digest_parts(parts))
 }
 
 #[cfg(test)]

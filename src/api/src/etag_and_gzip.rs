@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use peat_gateway_control::Error;
-use sha2::{Digest, Sha256};
+use peat_gateway_crypto::internal::sha256;
 
 use super::problem::Failure;
 
@@ -100,7 +100,7 @@ fn gzip(bytes: &[u8]) -> io::Result<Bytes> {
 
 /// Returns a content hash of 16 hexadecimal digits, which is the same on every node.
 pub(super) fn fingerprint(bytes: &[u8]) -> String {
-    hex::encode(&Sha256::digest(bytes)[..8])
+    hex::encode(&sha256::digest(bytes)[..8])
 }
 
 /// Whether an `If-None-Match` header contains a tag, using weak comparison.

@@ -12,7 +12,7 @@ use peat_gateway_control::enrollment::inbox::InboxRequest;
 use peat_gateway_control::rejections::{FailedRequest, RequestIds};
 use peat_gateway_control::scope::{PageCursor, Scope};
 use peat_gateway_control::{Call, Error, Operation, Reply};
-use sha2::{Digest, Sha256};
+use peat_gateway_crypto::internal::sha256;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -127,7 +127,7 @@ async fn decide_enrollments(
 fn part_of(call: &Call, number: usize) -> Call {
     let mut part = call.clone();
     if let Some(idempotency) = &mut part.idempotency {
-        idempotency.key = format!("{}/{number}", hex::encode(Sha256::digest(&idempotency.key)));
+        idempotency.key = format!("{}/{number}", hex::encode(sha256::digest(&idempotency.key)));
     }
     part
 }

@@ -12,11 +12,11 @@ use peat_gateway_api_types::query::{ConsistencyQuery, MinIndexQuery, ReadConsist
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::limits::BODY_BYTES_MAX;
 use peat_gateway_control::{Call, Error, Kind};
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::command::{IDEMPOTENCY_KEY_BYTES_MAX, Idempotency};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::REASON_BYTES_MAX;
 use serde::de::DeserializeOwned;
-use sha2::{Digest, Sha256};
 
 use super::problem::Failure;
 use super::query::{QueryString, invalid_parameter};
@@ -279,12 +279,12 @@ fn idempotency(parts: &Parts, body: &[u8]) -> Result<Option<Idempotency>, Error>
         );
         return Err(Error::new(Kind::Invalid, "invalid_idempotency_key", detail));
     };
-    let mut hasher = Sha256::new();
+    let mut hasher = sha256::Hasher::new();
     for part in [parts.method.as_str().as_bytes(), parts.uri.path().as_bytes(), body] {
         hasher.update((part.len() as u64).to_be_bytes());
         hasher.update(part);
     }
-    let request_digest = Hash32(hasher.finalize().into());
+    let request_digest = Hash32(hasher.finish());
     Ok(Some(Idempotency { key: key.to_owned(), request_digest }))
 }
 

@@ -11,10 +11,10 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::SystemTime;
 
+use peat_gateway_crypto::internal::{sha256, tls};
 use peat_gateway_host::pem;
 use peat_gateway_identity::certificate::any_client;
 use rustls::ServerConfig;
-use sha2::{Digest, Sha256};
 use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
@@ -172,12 +172,12 @@ impl Contents {
     }
 
     fn digest(&self) -> [u8; 32] {
-        let mut hasher = Sha256::new();
+        let mut hasher = sha256::Hasher::new();
         for part in [&self.cert, &*self.key] {
             hasher.update((part.len() as u64).to_be_bytes());
             hasher.update(part);
         }
-        hasher.finalize().into()
+        hasher.finish()
     }
 
     /// Builds the TLS server configuration, and reports whether the certificate is currently valid.
@@ -199,7 +199,7 @@ impl Contents {
         } else {
             Ok(())
         };
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = tls::provider();
         let server = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map(|versions| {

@@ -17,7 +17,7 @@ use super::save::{FREE_BYTES_MIN, Job, newest};
 
 /// Starts a single-node cluster that has state to save.
 async fn node(folder: &Path) -> Node {
-    drop(rustls::crypto::ring::default_provider().install_default());
+    peat_gateway_crypto::internal::tls::install_provider();
     let node = Node::start(ClusterConfig {
         data_dir: folder.join("data"),
         name: "one".into(),

@@ -5,9 +5,8 @@ use std::collections::HashMap;
 use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ed25519_dalek::{Signer as _, SigningKey};
 use peat_gateway_api_types::statements::{Purpose, statement};
-use sha2::{Digest as _, Sha256};
+use peat_gateway_crypto::internal::{ed25519, sha256};
 
 use super::http2::{Http2, Method, Request};
 use super::issuer::Issuer;
@@ -71,7 +70,7 @@ impl Devices {
 
 /// Returns the request body for a device with its own key, signed with the current time.
 fn enrollment(node: &str, issuer: Option<&Issuer>) -> String {
-    let device = SigningKey::from_bytes(&Sha256::digest(node.as_bytes()).into());
+    let device = ed25519::KeyPair::from_seed(&sha256::digest(node.as_bytes()));
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
     let org = ENROLLING_ORGANIZATION;
@@ -82,7 +81,7 @@ fn enrollment(node: &str, issuer: Option<&Issuer>) -> String {
         .unwrap_or_default();
     format!(
         r#"{{{token}"public_key":"{}","node_id":"{node}","timestamp_ms":{now},"signature":"{}"}}"#,
-        hex::encode(device.verifying_key().to_bytes()),
-        hex::encode(signed.to_bytes())
+        hex::encode(device.public_key()),
+        hex::encode(signed)
     )
 }

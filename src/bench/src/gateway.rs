@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use peat_gateway_cli::tool::gateway_command;
+use peat_gateway_crypto::internal::random;
 use peat_gateway_harness::{Member, Plan};
 
 use super::cluster::{Cluster, reset_directory};
@@ -37,8 +38,8 @@ pub(super) fn prepare(directory: &Path, arguments: &[PathBuf]) -> anyhow::Result
     };
     let mut key = [0; 32];
     let mut token = [0; 32];
-    getrandom::fill(&mut key).context("could not generate a key")?;
-    getrandom::fill(&mut token).context("could not generate a token")?;
+    random::fill(&mut key).context("could not generate a key")?;
+    random::fill(&mut token).context("could not generate a token")?;
     let plan = Plan::new((0..3).map(member).collect(), &directory.join("sinks"))
         .with("PEAT_KEK", hex::encode(key))
         .with("PEAT_CLUSTER_TOKEN", hex::encode(token))

@@ -9,6 +9,7 @@ use async_nats::jetstream::stream::{Config, StorageType};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use peat_gateway::measure::CHANGE_BYTES;
+use peat_gateway_crypto::internal::random;
 
 use super::cluster::reset_directory;
 use super::journal::PRODUCERS;
@@ -129,7 +130,7 @@ async fn publish(
     let mut measured = Measured::default();
     let mut pending_acks = FuturesUnordered::new();
     let mut payload = vec![0; CHANGE_BYTES];
-    getrandom::fill(&mut payload).context("could not generate a payload")?;
+    random::fill(&mut payload).context("could not generate a payload")?;
     let mut number = 0u64;
     loop {
         while pending_acks.len() < in_flight && start.elapsed() < load {

@@ -1,12 +1,12 @@
 //! Answers what a sink's destination lacks, from the sink's record of skips. (ADR 0033)
 
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::record::{
     Backfill, Coverage, Cursor, Document, Opening, Payload, Sink, SkipReason,
 };
 use peat_gateway_state::{ReadError, Reader, query};
 use serde_json::json;
-use sha2::{Digest, Sha256};
 
 use super::sinks::credentials::{SecretText, SinkCredentials};
 use super::sinks::{Settings, SinkType};
@@ -116,7 +116,7 @@ pub(crate) fn format_fingerprint(
         sink.payload == Some(Payload::State),
         sink.unwrap_value == Some(true),
         lists,
-        hash_key.map(SecretText::expose).map(|key| hex::encode(Sha256::digest(key))),
+        hash_key.map(SecretText::expose).map(|key| hex::encode(sha256::digest(key))),
         settings.options.omit_before,
         hex::encode(decoder),
     ]);
@@ -125,7 +125,7 @@ pub(crate) fn format_fingerprint(
 
 /// Returns a digest that is too short to be of use against a key among its inputs.
 fn fingerprint(bytes: &[u8]) -> u32 {
-    Sha256::digest(bytes).iter().take(4).fold(0, |all, byte| (all << 8) | u32::from(*byte))
+    sha256::digest(bytes).iter().take(4).fold(0, |all, byte| (all << 8) | u32::from(*byte))
 }
 
 /// Visits the documents that pass a sink's filter and that a backfill has yet to reach, while `visit` returns `true`.

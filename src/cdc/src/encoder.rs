@@ -16,13 +16,13 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{DeletionReason, EventKind, Payload};
 use serde::Serialize;
 use serde::de::IgnoredAny;
-use sha2::{Digest, Sha256};
 
 use super::sinks::{Delivery, PRESENCE_KIND, TEST_KIND};
 
@@ -217,7 +217,7 @@ pub fn test_event(org: &OrgId, app: AppId) -> Delivery {
 
 /// Returns an event for testing a sink. It has the payload's standard fields, with kind `test` and sequence 0.
 pub fn test_event_with(org: &OrgId, app: AppId, payload: Payload) -> Delivery {
-    let event_id = Hash32(Sha256::digest(ulid::Ulid::generate().to_bytes()).into());
+    let event_id = Hash32(sha256::digest(ulid::Ulid::generate().to_bytes()));
     let document = DocumentKey::from_trusted("peat:test");
     let observed_at = unix_ms();
     let body = match payload {

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use peat_gateway_api_types::SinkOptions;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_mesh::decode::ApplicationKey;
 use peat_gateway_state::command::CoverageUpdate;
 use peat_gateway_state::record::{Cursor, Sink};
 use peat_gateway_state::{ReadError, query};
-use sha2::{Digest, Sha256};
 use thiserror::Error;
 
 use super::decoder::Decoder;
@@ -129,7 +129,7 @@ async fn open<J: Journal>(
 async fn decoder<J: Journal>(journal: &J, sink: &Sink) -> Result<Decoder, OpenError> {
     let decoding = journal.decoding(sink)?;
     let mut keys = BTreeMap::new();
-    let mut inputs = Sha256::new();
+    let mut inputs = sha256::Hasher::new();
     inputs.update([u8::from(decoding.records), u8::from(decoding.decrypt)]);
     if decoding.decrypt {
         let formations =
@@ -140,5 +140,5 @@ async fn decoder<J: Journal>(journal: &J, sink: &Sink) -> Result<Decoder, OpenEr
             keys.extend(key.and_then(|key| ApplicationKey::new(&key)).map(|key| (app, key)));
         }
     }
-    Ok(Decoder::new(decoding, keys, inputs.finalize().into()))
+    Ok(Decoder::new(decoding, keys, inputs.finish()))
 }

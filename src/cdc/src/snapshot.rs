@@ -1,5 +1,6 @@
 //! Builds an event from a document's current content, for catch-up, backfills and repairs.
 
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_materialized::State;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::query::{self, DocumentContent, JournaledEvent};
@@ -7,7 +8,6 @@ use peat_gateway_state::record::{
     DeletionReason, Document, EventKind, JournalEvent, Provenance, event_id,
 };
 use peat_gateway_state::{ReadError, Reader, Space};
-use sha2::{Digest, Sha256};
 
 use super::unwrap;
 use super::versions::summary;
@@ -28,9 +28,10 @@ pub fn document(
     let loaded = (!head.deleted).then(|| state(&stored)).transpose()?;
     let patches = loaded.as_ref().map_or_else(|| "[]".to_owned(), State::content_text);
     // Hash the document sequence too, because a deleted and restored document has the same heads as before.
-    let heads = head.heads.iter().fold(Sha256::new(), |all, one| all.chain_update(one.0));
-    let change_hash =
-        Hash32(heads.chain_update(head.document_sequence.to_be_bytes()).finalize().into());
+    let mut hasher = sha256::Hasher::new();
+    head.heads.iter().for_each(|one| hasher.update(one.0));
+    hasher.update(head.document_sequence.to_be_bytes());
+    let change_hash = Hash32(hasher.finish());
     let name = |device: &PublicKey| query::device_name(view, org, app, device);
     let content = if head.deleted { "null" } else { &patches };
     let versions = head.divergence.as_ref().map(|all| summary((&head.heads, content), all, name));

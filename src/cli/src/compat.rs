@@ -258,7 +258,7 @@ mod tests {
 
     #[tokio::test]
     async fn untyped_client_sends_every_part_of_a_call() {
-        drop(rustls::crypto::ring::default_provider().install_default());
+        peat_gateway_crypto::internal::tls::install_provider();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let echo = |uri: Uri, headers: HeaderMap, body: String| async move {

@@ -6,7 +6,6 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, Args, Subcommand};
-use ed25519_dalek::{SECRET_KEY_LENGTH, Signer, SigningKey};
 use peat_gateway_api_types::query::ScopeQuery;
 use peat_gateway_api_types::statements::{Purpose, statement};
 use peat_gateway_api_types::{
@@ -15,6 +14,7 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_client::requests;
 use peat_gateway_config::{Environment, Process, Secret, path_argument};
+use peat_gateway_crypto::internal::{ed25519, random};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
 use peat_gateway_host::private_file;
@@ -164,11 +164,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let signed = key.sign(statement(Purpose::Enroll, org, app, now, &node).as_bytes());
             let body = EnrollBody {
                 token: token.map(|token| token.first().to_owned()),
-                public_key: hex::encode(key.verifying_key().to_bytes()),
+                public_key: hex::encode(key.public_key()),
                 node_id: node,
                 tier,
                 timestamp_ms: now,
-                signature: hex::encode(signed.to_bytes()),
+                signature: hex::encode(signed),
                 ..Default::default()
             };
             client.send(requests::enroll(org, app, &body)).await?.into_json()
@@ -221,7 +221,7 @@ impl SavedEnrollment {
     }
 
     /// Returns the body of a renewal request, signed with the device's key.
-    fn renewal(&self, key: &SigningKey, org: &str, app: &str) -> Result<RenewBody, Failure> {
+    fn renewal(&self, key: &ed25519::KeyPair, org: &str, app: &str) -> Result<RenewBody, Failure> {
         let encoded = self.response.get(field!(EnrolledView: certificate).name());
         let encoded = encoded.and_then(Value::as_str).unwrap_or_default();
         let certificate = hex::decode(encoded).ok().and_then(|b| MeshCertificate::decode(&b).ok());
@@ -234,7 +234,7 @@ impl SavedEnrollment {
         Ok(RenewBody {
             certificate: encoded.to_owned(),
             timestamp_ms: now,
-            signature: hex::encode(key.sign(text.as_bytes()).to_bytes()),
+            signature: hex::encode(key.sign(text.as_bytes())),
         })
     }
 
@@ -273,12 +273,12 @@ impl SavedEnrollment {
 }
 
 /// Reads a device's key. If there is none, generates one in a file that only its owner can read.
-fn device_key(path: &Path) -> Result<SigningKey, Failure> {
+fn device_key(path: &Path) -> Result<ed25519::KeyPair, Failure> {
     if let Some(key) = existing_key(path)? {
         return Ok(key);
     }
-    let mut key = Zeroizing::new([0; SECRET_KEY_LENGTH]);
-    getrandom::fill(key.as_mut_slice()).map_err(|error| unusable(path, &error.to_string()))?;
+    let mut key = Zeroizing::new([0; ed25519::SEED_BYTES]);
+    random::fill(key.as_mut_slice()).map_err(|error| unusable(path, &error.to_string()))?;
     let mut new = OpenOptions::new();
     new.write(true).create_new(true).mode(0o600);
     let written = new.open(path).and_then(|mut file| {
@@ -286,14 +286,14 @@ fn device_key(path: &Path) -> Result<SigningKey, Failure> {
         file.sync_all()
     });
     written.map_err(|error| unusable(path, &error.to_string()))?;
-    Ok(SigningKey::from_bytes(&key))
+    Ok(ed25519::KeyPair::from_seed(&key))
 }
 
 /// Reads a device's key. Returns `None` if the file doesn't exist.
-fn existing_key(path: &Path) -> Result<Option<SigningKey>, Failure> {
+fn existing_key(path: &Path) -> Result<Option<ed25519::KeyPair>, Failure> {
     match limited_read::file(path, SETTINGS_BYTES_MAX).map(Zeroizing::new) {
         Ok(bytes) => match bytes.as_slice().try_into() {
-            Ok(key) => Ok(Some(SigningKey::from_bytes(key))),
+            Ok(key) => Ok(Some(ed25519::KeyPair::from_seed(key))),
             Err(_) => Err(unusable(path, &format!("it has {} bytes, not 32", bytes.len()))),
         },
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

@@ -85,6 +85,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use peat_gateway_console::exit_of;
+use peat_gateway_crypto::internal::tls;
 use peat_gateway_host::parent;
 
 #[doc(hidden)]
@@ -223,7 +224,7 @@ pub fn parse_and_run<A: Parser>(
         return Failure::new(Exit::Failed, error.to_string()).report();
     }
     // HTTP clients, peers and sinks share one crypto provider. None can have been installed before this point.
-    drop(rustls::crypto::ring::default_provider().install_default());
+    tls::install_provider();
     let arguments = match A::try_parse_from(line) {
         Ok(arguments) => arguments,
         Err(error) => {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ROOT};
+use peat_gateway_crypto::internal::random;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
     AppendChanges, DocumentBatch, EventBody, NewEvent, RowForm, SequencedEvent,
@@ -84,7 +85,7 @@ impl Changes {
 
 fn change(document: &mut AutoCommit) -> Result<SequencedEvent, Error> {
     let mut noise = [0; NOISE_BYTES];
-    getrandom::fill(&mut noise)?;
+    random::fill(&mut noise)?;
     let text = hex::encode(noise);
     document.put(ROOT, "text", &text)?;
     let change = document.get_last_local_change().ok_or("a write produced no change")?;

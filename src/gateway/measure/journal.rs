@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::ProposeError;
+use peat_gateway_crypto::internal::random;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
     AppendChanges, DocumentBatch, EventBody, NewEvent, RowForm, SequencedEvent,
@@ -179,7 +180,7 @@ impl Producer {
     fn new(work: LeaderWork, number: usize, order: &LoadRequest) -> Self {
         let mut noise = vec![0; CHANGE_BYTES];
         // Without randomness, a second run would produce the same changes, which the journal already has.
-        getrandom::fill(&mut noise).expect("the kernel RNG is available once programs run");
+        random::fill(&mut noise).expect("the kernel RNG is available once programs run");
         let heads = vec![None; DOCUMENTS];
         Self { work, org: producer(number), order: order.clone(), heads, made: 0, noise }
     }

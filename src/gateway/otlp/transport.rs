@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use peat_gateway_crypto::internal::tls;
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::environment::Environment;
 use peat_gateway_host::pem;
@@ -170,7 +171,7 @@ fn identity(
     let certificates = pem_file(variables, environment, chain_path, pem::parse_certificates);
     let (key, key_text) = pem_file(variables, environment, key_path, pem::parse_private_key)?;
     let (certificates, chain_text) = certificates?;
-    match CertifiedKey::from_der(certificates, key, &rustls::crypto::ring::default_provider()) {
+    match CertifiedKey::from_der(certificates, key, &tls::provider()) {
         Ok(certified) => Some((certified, Identity::from_pem(&*chain_text, &*key_text))),
         Err(error) => {
             let problem = format!("must be the key of the first client certificate: {error}");

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::{Handle, ProposeError};
+use peat_gateway_crypto::internal::random;
 use peat_gateway_keys::check::{KEY_CHECK_TEXT, key_check_binding};
 use peat_gateway_keys::{KeyError, Keyring};
 use peat_gateway_leader::LeaderWork;
@@ -31,7 +32,7 @@ pub(super) enum InitializeError {
     #[error("the cluster has no ID yet")]
     NoClusterId,
     #[error("{0}")]
-    Random(getrandom::Error),
+    Random(random::Error),
     #[error(transparent)]
     Key(#[from] KeyError),
     #[error("this node is no longer the leader")]
@@ -56,7 +57,7 @@ pub(super) async fn initialize(
     }
     let cluster_id = handle.cluster_id().ok_or(InitializeError::NoClusterId)?;
     let mut seal_domain = [0; 16];
-    getrandom::fill(&mut seal_domain).map_err(InitializeError::Random)?;
+    random::fill(&mut seal_domain).map_err(InitializeError::Random)?;
     let key_check = keyring.seal(&key_check_binding(seal_domain), KEY_CHECK_TEXT).await?;
     let settings = ClusterSettings {
         cluster_id,

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use peat_gateway_crypto::internal::random;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
@@ -87,9 +88,9 @@ impl Kek {
     ///
     /// # Errors
     /// The operating system's random number generator fails.
-    pub fn random() -> Result<Self, getrandom::Error> {
+    pub fn random() -> Result<Self, random::Error> {
         let mut key = Zeroizing::new([0; KEY_BYTES]);
-        getrandom::fill(key.as_mut_slice())?;
+        random::fill(key.as_mut_slice())?;
         Ok(Self(key))
     }
 

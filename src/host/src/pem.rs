@@ -16,7 +16,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use rustls::crypto::ring::sign::any_supported_type;
+use peat_gateway_crypto::internal::tls;
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
@@ -209,7 +209,7 @@ pub fn leaf_first(
     mut chain: Vec<CertificateDer<'static>>,
     key: &PrivateKeyDer<'_>,
 ) -> Vec<CertificateDer<'static>> {
-    let Ok(signer) = any_supported_type(key) else { return chain };
+    let Ok(signer) = tls::signing_key(key) else { return chain };
     let Some(public) = signer.public_key() else { return chain };
     let owner = chain.iter().position(|certificate| {
         x509_parser::parse_x509_certificate(certificate)

@@ -11,11 +11,7 @@
 //! * The commitment is HKDF-SHA256 of the data key, and is verified before decryption. GCM alone would allow
 //!   one ciphertext to decrypt under two different keys.
 
-use aes_gcm::aead::{Aead, AeadInOut, KeyInit, Payload};
-use aes_gcm::{Aes256Gcm, Nonce};
-use hkdf::Hkdf;
-use sha2::Sha256;
-use subtle::ConstantTimeEq;
+use peat_gateway_crypto::internal::{aead, constant_time, kdf, random};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
@@ -39,6 +35,10 @@ pub const NONCE_BYTES: usize = 12;
 pub const KEY_BYTES: usize = 32;
 /// Length of an authentication tag, in bytes.
 pub const TAG_BYTES: usize = 16;
+
+/// The type of `aead::encrypt`. Tests substitute a function with a fixed nonce, to compare envelopes with golden bytes.
+pub(super) type Encrypt =
+    fn(&[u8; KEY_BYTES], &[u8], &[u8]) -> Result<aead::Encrypted, random::Error>;
 
 /// The reason that an envelope could not be decrypted.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -139,23 +139,24 @@ impl<'a> Envelope<'a> {
         .concat()
     }
 
-    /// Encrypts a secret. The output is deterministic for the same arguments.
+    /// Encrypts a secret. Fails only if the random number generator does.
     pub(super) fn seal(
         wrapped: &Wrapped<'_>,
         data_key: &[u8; KEY_BYTES],
-        nonce: &[u8; NONCE_BYTES],
         binding: &[u8],
         secret: &[u8],
-    ) -> Vec<u8> {
-        Envelope {
+        encrypt: Encrypt,
+    ) -> Result<Vec<u8>, random::Error> {
+        let encrypted = encrypt(data_key, secret, &data_context(binding))?;
+        let envelope = Envelope {
             provider: wrapped.provider,
             key_id: wrapped.key_id,
             wrapped_key: wrapped.wrapped_key,
-            nonce,
+            nonce: &encrypted.nonce,
             commitment: &commitment(data_key),
-            ciphertext: &encrypt(data_key, nonce, secret, &data_context(binding)),
-        }
-        .encode()
+            ciphertext: &encrypted.ciphertext,
+        };
+        Ok(envelope.encode())
     }
 
     /// Decrypts with the unwrapped data key.
@@ -167,10 +168,11 @@ impl<'a> Envelope<'a> {
         data_key: &[u8; KEY_BYTES],
         binding: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, Fault> {
-        if !bool::from(commitment(data_key).ct_eq(self.commitment)) {
+        if !constant_time::equal(&commitment(data_key), self.commitment) {
             return Err(Fault::Commitment);
         }
-        decrypt(data_key, self.nonce, self.ciphertext, &data_context(binding)).ok_or(Fault::Data)
+        aead::decrypt(data_key, self.nonce, self.ciphertext, &data_context(binding))
+            .ok_or(Fault::Data)
     }
 }
 
@@ -215,13 +217,13 @@ impl<'a> EnvelopeV1<'a> {
 
     /// Decrypts with the unwrapped data key.
     pub(super) fn decrypt(&self, data_key: &[u8; KEY_BYTES]) -> Result<Zeroizing<Vec<u8>>, Fault> {
-        decrypt(data_key, self.nonce, self.ciphertext, &[]).ok_or(Fault::Data)
+        aead::decrypt(data_key, self.nonce, self.ciphertext, &[]).ok_or(Fault::Data)
     }
 }
 
 /// Derives the commitment of a data key.
 pub(super) fn commitment(data_key: &[u8; KEY_BYTES]) -> [u8; KEY_BYTES] {
-    derive(data_key, None, &[b"peat-gateway/envelope/2/commit"])
+    *kdf::derive(kdf::ZERO_SALT, data_key, &[b"peat-gateway/envelope/2/commit"])
 }
 
 /// Returns the AAD for the ciphertext.
@@ -233,40 +235,4 @@ pub(super) fn data_context(binding: &[u8]) -> Vec<u8> {
 pub(super) fn wrap_context(provider: u8, key_id: &[u8], binding: &[u8]) -> Vec<u8> {
     let key_id_bytes = (key_id.len() as u64).to_be_bytes();
     [MAGIC.as_slice(), &[VERSION, provider], &key_id_bytes, key_id, binding].concat()
-}
-
-/// Derives `N` bytes with HKDF-SHA256.
-pub(super) fn derive<const N: usize>(key: &[u8], salt: Option<&[u8]>, info: &[&[u8]]) -> [u8; N] {
-    let mut derived = [0; N];
-    Hkdf::<Sha256>::new(salt, key)
-        .expand_multi_info(info, &mut derived)
-        .expect("HKDF-SHA256 can output up to 8160 bytes");
-    derived
-}
-
-/// Encrypts with AES-256-GCM, and appends the tag to the ciphertext.
-pub(super) fn encrypt(
-    key: &[u8; KEY_BYTES],
-    nonce: &[u8; NONCE_BYTES],
-    plaintext: &[u8],
-    context: &[u8],
-) -> Vec<u8> {
-    Aes256Gcm::new(key.into())
-        .encrypt(&Nonce::from(*nonce), Payload { msg: plaintext, aad: context })
-        .expect("secrets are far below GCM's size limit")
-}
-
-/// Reverses [`encrypt`]. Returns `None` if authentication fails.
-pub(super) fn decrypt(
-    key: &[u8; KEY_BYTES],
-    nonce: &[u8; NONCE_BYTES],
-    ciphertext: &[u8],
-    context: &[u8],
-) -> Option<Zeroizing<Vec<u8>>> {
-    // Decrypt in place, so that no plaintext is left in a buffer that isn't zeroized.
-    let mut buffer = Zeroizing::new(ciphertext.to_vec());
-    Aes256Gcm::new(key.into())
-        .decrypt_in_place(&Nonce::from(*nonce), context, &mut *buffer)
-        .ok()?;
-    Some(buffer)
 }

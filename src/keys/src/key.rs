@@ -2,6 +2,7 @@
 
 #[cfg(any(feature = "vault", feature = "aws-kms"))]
 use futures_util::{FutureExt, future::BoxFuture};
+use peat_gateway_crypto::internal::{aead, random};
 use zeroize::Zeroizing;
 
 use super::Binding;
@@ -165,10 +166,9 @@ impl Key {
         match &self.provider {
             Provider::Plaintext => Ok(Vec::new()),
             Provider::Local(key) => {
-                let mut random = local::Random { salt: [0; _], nonce: [0; _] };
-                fill(&mut random.salt)?;
-                fill(&mut random.nonce)?;
-                Ok(key.wrap(&binding.bytes(), data_key, &random))
+                let mut salt = [0; local::SALT_BYTES];
+                fill(&mut salt)?;
+                key.wrap(&binding.bytes(), data_key, &salt, aead::encrypt).map_err(no_randomness)
             }
             #[cfg(feature = "vault")]
             Provider::Vault(key) => self.guarded("wrap", key.wrap(binding, data_key).boxed()).await,
@@ -250,7 +250,11 @@ impl Key {
 }
 
 fn fill(target: &mut [u8]) -> Result<(), ProviderError> {
-    getrandom::fill(target).map_err(|error| ProviderError::Unavailable(error.to_string()))
+    random::fill(target).map_err(no_randomness)
+}
+
+fn no_randomness(error: random::Error) -> ProviderError {
+    ProviderError::Unavailable(error.to_string())
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ use aws_smithy_http_client::proxy::ProxyConfig;
 use aws_smithy_http_client::tls::{self, rustls_provider::CryptoMode};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use peat_gateway_crypto::internal::tls::{BACKEND, Backend};
 use peat_gateway_host::environment::{Environment, Process};
 use peat_gateway_net::internal::aws_ca_bundle;
 use peat_gateway_net::proxy;
@@ -125,7 +126,9 @@ impl KmsKey {
 
 /// Returns the AWS SDK's configuration for this node, with its default credential chain and the environment's proxy.
 pub async fn aws_config(region: String) -> aws_config::SdkConfig {
-    let provider = tls::Provider::Rustls(CryptoMode::Ring);
+    let provider = tls::Provider::Rustls(match BACKEND {
+        Backend::Ring => CryptoMode::Ring,
+    });
     let proxy = proxy();
     let trust = trust();
     let http =

@@ -7,21 +7,14 @@
 //!   wrapped data key = salt (32) │ nonce (12) │ AES-256-GCM(wrap key, data key) (32) │ tag (16)
 //! ```
 
+use peat_gateway_crypto::internal::{aead, kdf, random};
 pub use peat_gateway_host::kek::{Kek, KekFileError, NotAKek};
 use zeroize::Zeroizing;
 
-use super::envelope::{
-    Envelope, Fault, KEY_BYTES, NONCE_BYTES, PROVIDER_LOCAL, decrypt, derive, encrypt, wrap_context,
-};
+use super::envelope::{Encrypt, Envelope, Fault, KEY_BYTES, PROVIDER_LOCAL, wrap_context};
 
 /// Length of each wrap's salt, in bytes.
-const SALT_BYTES: usize = 32;
-
-/// The random values that one wrap needs.
-pub(super) struct Random {
-    pub(super) salt: [u8; SALT_BYTES],
-    pub(super) nonce: [u8; NONCE_BYTES],
-}
+pub(super) const SALT_BYTES: usize = 32;
 
 /// Wraps and unwraps data keys with a local key-encryption key.
 pub(super) struct Local {
@@ -31,7 +24,7 @@ pub(super) struct Local {
 
 impl Local {
     pub(super) fn new(kek: Kek) -> Self {
-        let id: [u8; 8] = derive(kek.expose(), None, &[b"peat-gateway/kek/key id"]);
+        let id: [u8; 8] = *kdf::derive(kdf::ZERO_SALT, kek.expose(), &[b"peat-gateway/kek/key id"]);
         Self { kek, key_id: hex::encode(id) }
     }
 
@@ -39,17 +32,18 @@ impl Local {
         &self.key_id
     }
 
-    /// Wraps a data key for this binding. The output is deterministic for the same arguments.
+    /// Wraps a data key for this binding. `salt` must be random. Fails only if the random number generator does.
     pub(super) fn wrap(
         &self,
         binding: &[u8],
         data_key: &[u8; KEY_BYTES],
-        random: &Random,
-    ) -> Vec<u8> {
+        salt: &[u8; SALT_BYTES],
+        encrypt: Encrypt,
+    ) -> Result<Vec<u8>, random::Error> {
         let context = wrap_context(PROVIDER_LOCAL, self.key_id.as_bytes(), binding);
-        let wrap_key = self.wrap_key(&random.salt, &context);
-        let wrapped = encrypt(&wrap_key, &random.nonce, data_key, &context);
-        [random.salt.as_slice(), &random.nonce, &wrapped].concat()
+        let wrap_key = self.wrap_key(salt, &context);
+        let wrapped = encrypt(&wrap_key, data_key, &context)?;
+        Ok([salt.as_slice(), &wrapped.nonce, &wrapped.ciphertext].concat())
     }
 
     /// Unwraps the data key of an envelope that was encrypted with this key.
@@ -62,18 +56,18 @@ impl Local {
         let (nonce, wrapped) = rest.split_first_chunk().ok_or(Fault::DataKey)?;
         let context = wrap_context(PROVIDER_LOCAL, envelope.key_id, binding);
         let wrap_key = self.wrap_key(salt, &context);
-        data_key(decrypt(&wrap_key, nonce, wrapped, &context))
+        data_key(aead::decrypt(&wrap_key, nonce, wrapped, &context))
     }
 
     /// Unwraps the data key of a version 1 envelope: `nonce (12) │ AES-256-GCM(KEK, data key) (32) │ tag (16)`.
     pub(super) fn unwrap_v1(&self, wrapped: &[u8]) -> Result<Zeroizing<[u8; KEY_BYTES]>, Fault> {
         let (nonce, wrapped) = wrapped.split_first_chunk().ok_or(Fault::DataKey)?;
-        data_key(decrypt(self.kek.expose(), nonce, wrapped, &[]))
+        data_key(aead::decrypt(self.kek.expose(), nonce, wrapped, &[]))
     }
 
     fn wrap_key(&self, salt: &[u8; SALT_BYTES], context: &[u8]) -> Zeroizing<[u8; KEY_BYTES]> {
         let info: &[&[u8]] = &[b"peat-gateway/envelope/2/wrap", context];
-        Zeroizing::new(derive(self.kek.expose(), Some(salt), info))
+        kdf::derive(salt, self.kek.expose(), info)
     }
 }
 

@@ -1,7 +1,6 @@
 //! The provider that doesn't encrypt. Secrets are stored in plaintext, prefixed with a hash of their binding.
 
-use sha2::{Digest, Sha256};
-use subtle::ConstantTimeEq;
+use peat_gateway_crypto::internal::{constant_time, sha256};
 use zeroize::Zeroizing;
 
 use super::Binding;
@@ -16,14 +15,14 @@ pub(super) fn is_plaintext(blob: &[u8]) -> bool {
 
 /// Encodes a secret in plaintext.
 pub(super) fn write(binding: &Binding<'_>, secret: &[u8]) -> Vec<u8> {
-    [MAGIC.as_slice(), Sha256::digest(binding.bytes()).as_slice(), secret].concat()
+    [MAGIC.as_slice(), sha256::digest(binding.bytes()).as_slice(), secret].concat()
 }
 
 /// Returns the secret in a plaintext blob after verifying its binding. The error describes the problem.
 pub(super) fn read(binding: &Binding<'_>, blob: &[u8]) -> Result<Zeroizing<Vec<u8>>, &'static str> {
     let rest = blob.strip_prefix(MAGIC).unwrap_or_default();
     let (digest, secret) = rest.split_at_checked(32).ok_or("it is truncated")?;
-    if !bool::from(digest.ct_eq(Sha256::digest(binding.bytes()).as_slice())) {
+    if !constant_time::equal(digest, &sha256::digest(binding.bytes())) {
         return Err("it belongs to another record, version or cluster");
     }
     Ok(Zeroizing::new(secret.to_vec()))

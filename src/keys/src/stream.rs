@@ -11,9 +11,10 @@
 
 use std::io::{self, Read, Write};
 
+use peat_gateway_crypto::internal::{aead, random};
 use zeroize::Zeroizing;
 
-use super::envelope::{KEY_BYTES, NONCE_BYTES, TAG_BYTES, decrypt, encrypt};
+use super::envelope::{KEY_BYTES, NONCE_BYTES, TAG_BYTES};
 use super::{Binding, KeyError, Keyring, SecretKind};
 
 /// The first bytes of an encrypted stream.
@@ -45,7 +46,7 @@ impl Header {
         seal_domain: [u8; 16],
     ) -> Result<(Self, StreamKey), KeyError> {
         let mut key = Zeroizing::new([0; KEY_BYTES]);
-        getrandom::fill(key.as_mut_slice())
+        random::fill(key.as_mut_slice())
             .map_err(|error| KeyError::Unavailable(error.to_string()))?;
         let envelope = keyring.seal(&binding(seal_domain), key.as_slice()).await?;
         Ok((Self { seal_domain, envelope }, StreamKey(key)))
@@ -141,7 +142,7 @@ impl<W: Write> Encryptor<W> {
 
     fn write_chunk(&mut self) -> io::Result<()> {
         let nonce = nonce(self.number, self.chunk.len() < CHUNK_BYTES);
-        let encrypted = encrypt(&self.key.0, &nonce, &self.chunk, MAGIC);
+        let encrypted = aead::encrypt_with_counter_nonce(&self.key.0, &nonce, &self.chunk, MAGIC);
         self.number += 1;
         self.chunk.clear();
         self.to.write_all(&encrypted)
@@ -189,7 +190,7 @@ impl<R: Read> Read for Decryptor<R> {
         };
         let mut encrypted = Vec::with_capacity(FULL);
         let is_last = self.from.by_ref().take(FULL as u64).read_to_end(&mut encrypted)? < FULL;
-        let chunk = decrypt(&self.key.0, &nonce(number, is_last), &encrypted, MAGIC);
+        let chunk = aead::decrypt(&self.key.0, &nonce(number, is_last), &encrypted, MAGIC);
         self.chunk = io::Cursor::new(chunk.ok_or_else(|| invalid("it is corrupt or truncated"))?);
         self.next = (!is_last).then_some(number + 1);
         self.chunk.read(into)

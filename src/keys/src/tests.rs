@@ -4,10 +4,14 @@
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
+use aes_gcm::Aes256Gcm;
+use aes_gcm::aead::{Aead, KeyInit, Payload};
+use peat_gateway_crypto::internal::aead::Encrypted;
+use peat_gateway_crypto::internal::random;
 use zeroize::Zeroizing;
 
 use super::envelope::{Envelope, MAGIC, PROVIDER_LOCAL, Wrapped};
-use super::local::{Local, Random};
+use super::local::Local;
 use super::ring::sealed_with;
 use super::*;
 
@@ -35,8 +39,19 @@ fn golden_data_key() -> Zeroizing<[u8; 32]> {
     Zeroizing::new(std::array::from_fn(|i| 0xd0 + (i % 16) as u8))
 }
 
-fn golden_random() -> Random {
-    Random { salt: [0x5a; 32], nonce: [0x0b; 12] }
+/// Encrypts with a nonce that repeats one byte.
+fn encrypt_with_nonce<const BYTE: u8>(
+    key: &[u8; 32],
+    msg: &[u8],
+    aad: &[u8],
+) -> Result<Encrypted, random::Error> {
+    let nonce = [BYTE; 12];
+    let ciphertext = Aes256Gcm::new(key.into()).encrypt(&nonce.into(), Payload { msg, aad });
+    Ok(Encrypted { nonce, ciphertext: ciphertext.unwrap() })
+}
+
+fn golden_wrap(local: &Local, data_key: &[u8; 32]) -> Vec<u8> {
+    local.wrap(&binding().bytes(), data_key, &[0x5a; 32], encrypt_with_nonce::<0x0b>).unwrap()
 }
 
 fn bytes(hex_line: &str) -> Vec<u8> {
@@ -54,13 +69,15 @@ fn rejection(result: Result<Zeroizing<Vec<u8>>, KeyError>) -> String {
 async fn golden_envelope_is_encrypted_and_decrypted_byte_for_byte() {
     let local = Local::new(kek());
     let bound = binding().bytes();
-    let wrapped_key = local.wrap(&bound, &golden_data_key(), &golden_random());
+    let wrapped_key = golden_wrap(&local, &golden_data_key());
     let wrapped = Wrapped {
         provider: PROVIDER_LOCAL,
         key_id: local.key_id().as_bytes(),
         wrapped_key: &wrapped_key,
     };
-    let sealed = Envelope::seal(&wrapped, &golden_data_key(), &[0x0d; 12], &bound, SECRET);
+    let sealed =
+        Envelope::seal(&wrapped, &golden_data_key(), &bound, SECRET, encrypt_with_nonce::<0x0d>)
+            .unwrap();
     assert_eq!(hex::encode(&sealed), GOLDEN_V2.trim());
     let opened = Keyring::local(kek()).open(&binding(), &bytes(GOLDEN_V2)).await.unwrap();
     assert_eq!(opened.as_slice(), SECRET);
@@ -144,7 +161,7 @@ async fn envelope_with_a_forged_key_id_is_rejected() {
 async fn a_data_key_that_was_swapped_fails_its_commitment() {
     let local = Local::new(kek());
     let sealed = bytes(GOLDEN_V2);
-    let wrapped_key = local.wrap(&binding().bytes(), &Zeroizing::new([1; 32]), &golden_random());
+    let wrapped_key = golden_wrap(&local, &[1; 32]);
     let forged = Envelope { wrapped_key: &wrapped_key, ..Envelope::parse(&sealed).unwrap() };
     let reason = rejection(Keyring::local(kek()).open(&binding(), &forged.encode()).await);
     assert!(reason.contains("does not match"), "{reason}");

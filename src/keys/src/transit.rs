@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use peat_gateway_crypto::internal::sha256;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
 use zeroize::Zeroizing;
 
@@ -149,7 +149,7 @@ impl TransitKey {
     /// Returns the context from which the server derives the key, in base64.
     fn context(&self, binding: &Binding<'_>) -> String {
         let context = wrap_context(PROVIDER_VAULT, self.id.as_bytes(), &binding.bytes());
-        STANDARD.encode(Sha256::digest(context))
+        STANDARD.encode(sha256::digest(context))
     }
 
     async fn encrypt(&self, context: &str, data_key: &DataKey) -> Result<Vec<u8>, ProviderError> {

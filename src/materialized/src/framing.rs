@@ -4,7 +4,7 @@
 //!  4 magic bytes │ 4 checksum bytes │ type │ the body's length in LEB128 │ body
 //! ```
 
-use sha2::{Digest, Sha256};
+use peat_gateway_crypto::internal::checksum;
 
 use crate::encoding::{Writer, array, field};
 use crate::error::DecodeError;
@@ -73,7 +73,7 @@ impl<'a> Chunk<'a> {
     /// Whether the checksum of an uncompressed chunk is correct.
     pub(crate) fn has_valid_checksum(&self) -> bool {
         let hashed = &self.bytes[MAGIC.len() + CHECKSUM_BYTES..];
-        Sha256::digest(hashed).starts_with(&self.checksum)
+        checksum::content_id(hashed).starts_with(&self.checksum)
     }
 
     /// Rebuilds a compressed change as an uncompressed chunk, which has the same checksum.

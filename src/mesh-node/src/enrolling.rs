@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_console::{Exit, Failure};
+use peat_gateway_crypto::internal::random;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use zeroize::Zeroizing;
 
@@ -27,7 +28,7 @@ pub(super) type Membership = (MeshCertificate, Zeroizing<[u8; 32]>);
 /// Returns the bytes of a new private key.
 pub(super) fn random() -> Result<Zeroizing<[u8; 32]>, Failure> {
     let mut random = Zeroizing::new([0; 32]);
-    getrandom::fill(random.as_mut_slice()).map_err(|error| {
+    random::fill(random.as_mut_slice()).map_err(|error| {
         Failure::new(Exit::Failed, format!("could not generate a key: {error}"))
     })?;
     Ok(random)

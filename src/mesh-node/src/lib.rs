@@ -23,6 +23,7 @@ use peat_gateway_config::telemetry;
 use peat_gateway_config::{Environment, Log, Process};
 use peat_gateway_console::output::{self, Format};
 use peat_gateway_console::{Exit, Failure, chain};
+use peat_gateway_crypto::internal::random;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::signals;
 use peat_gateway_mesh::endpoint::PeerAddress;
@@ -380,7 +381,7 @@ impl Arguments {
             }
         }
         let mut random = [0; 8];
-        getrandom::fill(&mut random).map_err(|error| {
+        random::fill(&mut random).map_err(|error| {
             Failure::new(Exit::Failed, format!("could not generate a seed: {error}"))
         })?;
         let seed = self.seed.unwrap_or_else(|| u64::from_le_bytes(random));

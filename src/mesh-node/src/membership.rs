@@ -15,6 +15,7 @@ use clap::{ArgGroup, Args};
 use peat_gateway_api_types::SecretText;
 use peat_gateway_api_types::join::Join;
 use peat_gateway_console::{Exit, Failure, chain, credential_files};
+use peat_gateway_crypto::internal::released_key;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::admission::NoResponse;
 use peat_gateway_mesh::certificate::{MeshCertificate, Tier};
@@ -303,7 +304,7 @@ async fn membership(
 ) -> Result<Membership, Failure> {
     let is_ours = |certificate: &MeshCertificate| {
         let claims = certificate.claims();
-        claims.subject_key == device.verifying_key().to_bytes()
+        claims.subject_key == released_key::public_key(device)
             && (application.mesh_id.is_empty() || claims.mesh_id == application.mesh_id)
             && claims.node_id == application.node_id
             && certificate.verify().is_ok()

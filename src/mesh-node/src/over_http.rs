@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use ed25519_dalek::Signer as _;
 use peat_gateway_api_types::statements::{Purpose, attestation_statement, statement};
 use peat_gateway_api_types::{
     Decision, DeviceEnrollmentForm, EnrollBody, EnrolledView, MeshGateway,
@@ -12,6 +11,7 @@ use peat_gateway_api_types::{
 use peat_gateway_client::{Client, Error, Request, requests};
 use peat_gateway_console::credential_files::{self, read_ca_bundle, unusable};
 use peat_gateway_console::{Exit, Failure, required_org};
+use peat_gateway_crypto::internal::released_key;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::pem;
 use peat_gateway_identity::certificate::prove_possession;
@@ -85,7 +85,7 @@ impl HttpEnrollment {
         let client = Client::builder(&self.enroll_url).http(http).retries(0).build()?;
         let org = required_org(self.org.as_deref())?;
         let node = application.node_id.as_str();
-        let key = PublicKey(device.verifying_key().to_bytes());
+        let key = PublicKey(released_key::public_key(device));
         let mut body = EnrollBody {
             public_key: key.to_string(),
             node_id: node.to_owned(),
@@ -113,7 +113,7 @@ impl HttpEnrollment {
         let signed_now = || {
             let timestamp_ms = unix_ms();
             let signed = statement(Purpose::Enroll, org, app, timestamp_ms, node);
-            let signature = hex::encode(device.sign(signed.as_bytes()).to_bytes());
+            let signature = hex::encode(released_key::sign(device, signed.as_bytes()));
             requests::enroll(org, app, &EnrollBody { timestamp_ms, signature, ..body.clone() })
         };
         loop {

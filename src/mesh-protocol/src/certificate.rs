@@ -12,7 +12,8 @@ use std::fmt;
 use std::ops::BitOr;
 use std::str::FromStr;
 
-use ed25519_dalek::{Signature, Signer as _, SigningKey, VerifyingKey};
+use peat_gateway_crypto::internal::ed25519;
+use peat_gateway_crypto::internal::released_key::{self, SigningKey};
 
 use crate::reader::{Missing, Reader};
 
@@ -216,9 +217,9 @@ impl MeshCertificate {
     pub fn issue(claims: Claims, issuer: &SigningKey) -> Result<Self, CertificateError> {
         check_id(&claims.mesh_id, "mesh id")?;
         check_id(&claims.node_id, "node id")?;
-        let issuer_key = issuer.verifying_key().to_bytes();
+        let issuer_key = released_key::public_key(issuer);
         let mut certificate = Self { claims, issuer_key, signature: [0; 64] };
-        certificate.signature = issuer.sign(&certificate.signed_bytes()).to_bytes();
+        certificate.signature = released_key::sign(issuer, &certificate.signed_bytes());
         Ok(certificate)
     }
 
@@ -347,6 +348,5 @@ pub fn signed_by(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
 /// Verifies a signature. Keys of small order are rejected, because with such a key one signature is valid
 /// for many messages.
 pub(crate) fn verify(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> Option<()> {
-    let key = VerifyingKey::from_bytes(key).ok()?;
-    key.verify_strict(message, &Signature::from_bytes(signature)).ok()
+    ed25519::verify(key, message, signature).then_some(())
 }

@@ -10,10 +10,9 @@
 
 use std::collections::BTreeMap;
 
-use aes_gcm::aead::Aead as _;
-use aes_gcm::{Aes256Gcm, KeyInit as _, Nonce};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use peat_gateway_crypto::internal::aead;
 use serde_json::value::RawValue;
 
 use crate::{json, value_wrapper};
@@ -29,7 +28,7 @@ const BRIDGE_KIND: &str = "peat.nats-bridge";
 type Fields = BTreeMap<String, Box<RawValue>>;
 
 /// The key with which a mesh's applications encrypt their documents: peat-node's `--encryption-key`.
-pub struct ApplicationKey(Aes256Gcm);
+pub struct ApplicationKey(aead::DecryptionKey);
 
 /// Why an encrypted value can't be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -52,13 +51,13 @@ impl ApplicationKey {
     /// Returns `None` unless the key has [`KEY_BYTES`] bytes.
     #[must_use]
     pub fn new(key: &[u8]) -> Option<Self> {
-        Aes256Gcm::new_from_slice(key).ok().map(Self)
+        aead::DecryptionKey::new(key).map(Self)
     }
 
     fn open(&self, encoded: &str) -> Option<Vec<u8>> {
         let sealed = STANDARD.decode(encoded).ok()?;
         let (nonce, ciphertext) = sealed.split_first_chunk::<NONCE_BYTES>()?;
-        self.0.decrypt(&Nonce::from(*nonce), ciphertext).ok()
+        self.0.decrypt(nonce, ciphertext)
     }
 }
 

@@ -16,7 +16,7 @@
 
 use std::fmt;
 
-use ed25519_dalek::{Signer as _, SigningKey};
+use peat_gateway_crypto::internal::released_key::{self, SigningKey};
 use zeroize::Zeroizing;
 
 use crate::certificate::{self, CertificateError, ID_BYTES_MAX, MeshCertificate, Tier};
@@ -156,9 +156,9 @@ impl EnrollmentRequest {
         check_length(application.mesh_id.len(), ID_BYTES_MAX, "mesh id")?;
         check_length(application.node_id.len(), ID_BYTES_MAX, "node id")?;
         check_length(application.token.len(), TOKEN_BYTES_MAX, "token")?;
-        let subject_key = subject.verifying_key().to_bytes();
+        let subject_key = released_key::public_key(subject);
         let mut request = Self { application, subject_key, signature: [0; 64] };
-        request.signature = subject.sign(&request.signed_bytes()).to_bytes();
+        request.signature = released_key::sign(subject, &request.signed_bytes());
         Ok(request)
     }
 

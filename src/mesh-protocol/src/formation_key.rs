@@ -9,9 +9,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use hmac::{Hmac, KeyInit as _, Mac as _};
-use sha2::{Digest as _, Sha256};
-use subtle::ConstantTimeEq as _;
+use peat_gateway_crypto::internal::{constant_time, mac, sha256};
 use zeroize::Zeroizing;
 
 use crate::derive::derive;
@@ -89,23 +87,19 @@ impl FormationKey {
     /// Returns the response to a nonce.
     #[must_use]
     pub fn respond(&self, nonce: &[u8; NONCE_BYTES]) -> [u8; RESPONSE_BYTES] {
-        let mut mac = Hmac::<Sha256>::new_from_slice(self.key.as_slice())
-            .expect("HMAC takes keys of every length");
-        mac.update(nonce);
-        mac.update(self.formation_id.as_bytes());
-        mac.finalize().into_bytes().into()
+        mac::sign(self.key.as_slice(), &[nonce, self.formation_id.as_bytes()])
     }
 
     /// Whether `response` is valid for `nonce`. Runs in constant time.
     #[must_use]
     pub fn verify(&self, nonce: &[u8; NONCE_BYTES], response: &[u8; RESPONSE_BYTES]) -> bool {
-        self.respond(nonce).ct_eq(response).into()
+        constant_time::equal(&self.respond(nonce), response)
     }
 }
 
 /// Returns the formation secret for a shared key: the key itself if it has 32 bytes, or else its hash.
 pub(crate) fn secret_of(shared_key: &[u8]) -> Zeroizing<[u8; 32]> {
-    Zeroizing::new(shared_key.try_into().unwrap_or_else(|_| Sha256::digest(shared_key).into()))
+    Zeroizing::new(shared_key.try_into().unwrap_or_else(|_| sha256::digest(shared_key)))
 }
 
 impl fmt::Debug for FormationKey {

@@ -12,7 +12,7 @@
 
 use std::fmt;
 
-use ed25519_dalek::SigningKey;
+use peat_gateway_crypto::internal::released_key::{self, SigningKey};
 use zeroize::Zeroizing;
 
 use crate::certificate::{CertificateError, Claims, MeshCertificate, Permissions, Tier};
@@ -191,7 +191,7 @@ impl Genesis {
     /// Returns the public key of the authority that signs certificates.
     #[must_use]
     pub fn authority_public_key(&self) -> [u8; 32] {
-        self.authority.verifying_key().to_bytes()
+        released_key::public_key(&self.authority)
     }
 
     /// Issues a certificate of this mesh, signed by its authority. `expires_at_ms` 0 means never.

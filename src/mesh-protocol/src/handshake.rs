@@ -28,6 +28,7 @@
 use std::io;
 use std::time::Duration;
 
+use peat_gateway_crypto::internal::random;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 
@@ -89,7 +90,7 @@ pub enum HandshakeError {
     },
     /// The operating system's random number generator failed.
     #[error("authentication failed: could not generate a nonce: {0}")]
-    NoRandomness(getrandom::Error),
+    NoRandomness(random::Error),
 }
 
 /// The challenge that an acceptor sends.
@@ -235,7 +236,7 @@ where
 {
     let dialect = detect_dialect(receive).await?;
     let mut nonce = [0; NONCE_BYTES];
-    getrandom::fill(&mut nonce).map_err(HandshakeError::NoRandomness)?;
+    random::fill(&mut nonce).map_err(HandshakeError::NoRandomness)?;
     let challenge = Challenge { formation_id: key.formation_id().to_owned(), nonce }.encode();
     let response: [u8; RESPONSE_BYTES] = match dialect {
         Dialect::Versioned => {

@@ -9,9 +9,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-pub use ed25519_dalek::SigningKey;
 pub use iroh::{EndpointId, SecretKey};
-use sha2::{Digest, Sha256};
+pub use peat_gateway_crypto::internal::released_key::SigningKey;
+use peat_gateway_crypto::internal::sha256;
 
 use crate::derive::derive;
 
@@ -23,7 +23,7 @@ impl DeviceId {
     /// Returns the ID of the device with this public key.
     #[must_use]
     pub fn of_public_key(public_key: &[u8; 32]) -> Self {
-        let digest: [u8; 32] = Sha256::digest(public_key).into();
+        let digest = sha256::digest(public_key);
         Self(*digest.first_chunk().expect("the digest has 32 bytes"))
     }
 
@@ -80,9 +80,7 @@ pub fn endpoint_id(formation_secret: &[u8], node_name: &str) -> EndpointId {
 /// Derives the endpoint key from a text seed, as peat-protocol does before 0.9.0-rc.18.
 #[must_use]
 pub fn endpoint_secret_before_rc18(seed: &str) -> SecretKey {
-    let mut digest = Sha256::new_with_prefix(b"peat-iroh-key-v1:");
-    digest.update(seed.as_bytes());
-    SecretKey::from_bytes(&digest.finalize().into())
+    SecretKey::from_bytes(&sha256::digest_parts(["peat-iroh-key-v1:", seed]))
 }
 
 #[cfg(test)]

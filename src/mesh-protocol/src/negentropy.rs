@@ -11,7 +11,7 @@
 //! ```
 
 use bytes::Bytes;
-use sha2::{Digest as _, Sha256};
+use peat_gateway_crypto::internal::checksum;
 
 use crate::frame::{Frame, FrameKind};
 use crate::reader::{Missing, Reader};
@@ -42,7 +42,7 @@ pub type ItemId = [u8; 32];
 /// Returns the item ID of a document.
 #[must_use]
 pub fn item_id(document_key: &str) -> ItemId {
-    Sha256::digest(document_key.as_bytes()).into()
+    checksum::content_id(document_key.as_bytes())
 }
 
 /// A hash of a set of IDs.
@@ -66,7 +66,7 @@ pub fn fingerprint<'a>(ids: impl IntoIterator<Item = &'a ItemId>) -> Fingerprint
     }
     let mut input = sum.map(u128::to_le_bytes).concat();
     put_varint(&mut input, count);
-    let hash = Sha256::digest(input);
+    let hash = checksum::content_id(&input);
     std::array::from_fn(|at| hash[at])
 }
 

@@ -20,6 +20,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use iroh::endpoint::{Connection, Incoming};
 use iroh::{Endpoint, EndpointId, SecretKey};
+use peat_gateway_crypto::internal::random;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -189,7 +190,7 @@ impl Router {
         if rotations.len() >= ROTATIONS_MAX && !rotations.contains_key(&key) {
             // Evicting entries instead would let one tenant keep resetting the rotation of another's device.
             let mut random = [0; 2];
-            return getrandom::fill(&mut random).map_or(0, |()| u16::from_le_bytes(random).into());
+            return random::fill(&mut random).map_or(0, |()| u16::from_le_bytes(random).into());
         }
         let next = rotations.entry(key).or_default();
         let turn = *next;

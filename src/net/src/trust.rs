@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use peat_gateway_crypto::internal::tls;
 use peat_gateway_host::pem;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
@@ -42,12 +43,12 @@ pub fn pinned(chain: Vec<CertificateDer<'static>>) -> ClientConfig {
 
 /// Returns the verifier that [`settings`] uses, for libraries that build their own TLS configuration.
 pub fn verifier(given: Option<Vec<CertificateDer<'static>>>) -> Arc<dyn ServerCertVerifier> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = tls::provider();
     Arc::new(Verifier { provider, given, verifies_name: true, authorities: OnceLock::new() })
 }
 
 fn build(given: Option<Vec<CertificateDer<'static>>>, verifies_name: bool) -> ClientConfig {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = tls::provider();
     let verifier =
         Verifier { provider: provider.clone(), given, verifies_name, authorities: OnceLock::new() };
     let mut settings = ClientConfig::builder_with_provider(provider)
@@ -193,7 +194,7 @@ mod tests {
         given: Option<Vec<CertificateDer<'static>>>,
         presented: &CertificateDer<'_>,
     ) -> Result<(), Error> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = tls::provider();
         let verifier =
             Verifier { provider, given, verifies_name: true, authorities: OnceLock::new() };
         let name = ServerName::try_from("gw.example").unwrap();

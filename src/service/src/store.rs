@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_cluster::{Changes, Consistency, KeyDepth, NodeStatus, Tap};
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::command::{Guard, IDENTITY_FROM, Idempotency, ORIGIN_FROM, Origin};
 use peat_gateway_state::ids::{Hash32, NodeId};
 use peat_gateway_state::internal::{DELETION_IN_PROGRESS, is_being_deleted};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader, query};
-use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -152,7 +152,7 @@ impl Store {
 
     /// Proposes a command as this node. Idempotent for the same `batch`.
     pub async fn propose_once(&self, batch: &str, command: Command) -> Result<(), Error> {
-        let request_digest = Hash32(Sha256::digest(batch.as_bytes()).into());
+        let request_digest = Hash32(sha256::digest(batch.as_bytes()));
         let idempotency = Idempotency { key: batch.to_owned(), request_digest };
         let envelope =
             Envelope::new(self.node_actor(), command).with_idempotency(Some(idempotency));

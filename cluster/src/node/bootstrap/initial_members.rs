@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::errors::{InitializeError, RaftError};
+use peat_gateway_crypto::internal::random;
 use thiserror::Error;
 
 use crate::blocking::blocking;
@@ -103,7 +104,7 @@ pub(super) fn from_peers(peers: &[String], own: &str) -> Result<Vec<String>, Sta
 /// The system's random number generator failed.
 fn generate_cluster_id() -> Result<[u8; 16], StartError> {
     let mut id = [0; 16];
-    getrandom::fill(&mut id).map_err(|error| StartError::Bootstrap(error.to_string()))?;
+    random::fill(&mut id).map_err(|error| StartError::Bootstrap(error.to_string()))?;
     Ok(id)
 }
 

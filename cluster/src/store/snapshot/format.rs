@@ -11,6 +11,7 @@
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use peat_gateway_crypto::internal::checksum;
 use peat_gateway_proto::stored as proto;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::{Family, Space, VERSION};
@@ -27,7 +28,7 @@ const HEADER_REGION_BYTES: usize = 128 << 10;
 const BLOCK_BYTES: usize = 64 << 10;
 /// Maximum size of a block, which holds one maximum-size row. A larger block indicates corruption.
 const BLOCK_BYTES_MAX: usize = 64 << 20;
-const TRAILER_BYTES: usize = 8 + blake3::OUT_LEN;
+const TRAILER_BYTES: usize = 8 + checksum::BLAKE3_BYTES;
 
 /// Rejects a snapshot whose format or cluster version this build can't read.
 pub(super) fn check_format(header: &proto::SnapshotHeader) -> Result<(), StoreError> {
@@ -52,7 +53,7 @@ pub(super) struct BlockWriter<W> {
     to: W,
     /// The destination's name in error messages.
     destination: PathBuf,
-    hasher: blake3::Hasher,
+    hasher: checksum::Blake3,
     block: Vec<u8>,
     family: Family,
     rows: u64,
@@ -64,7 +65,7 @@ impl<W: Write> BlockWriter<W> {
         Self {
             to,
             destination: destination.to_owned(),
-            hasher: blake3::Hasher::new(),
+            hasher: checksum::Blake3::new(),
             block: Vec::with_capacity(BLOCK_BYTES),
             family: Family::Records,
             rows: 0,
@@ -121,8 +122,8 @@ impl<W: Write> BlockWriter<W> {
         self.put(&[0; 4])?;
         self.put(&rows)?;
         self.hasher.update(region);
-        let hash = self.hasher.finalize();
-        self.to.write_all(hash.as_bytes()).map_err(StoreError::file("write", &self.destination))?;
+        let hash = self.hasher.finish();
+        self.to.write_all(&hash).map_err(StoreError::file("write", &self.destination))?;
         Ok(self.to)
     }
 }
@@ -235,7 +236,7 @@ impl<R: Read> SnapshotReader<R> {
         mut self,
         mut visit: impl FnMut(Family, Space, &[u8], &[u8]) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        let mut hasher = blake3::Hasher::new();
+        let mut hasher = checksum::Blake3::new();
         let mut check = RowCheck::default();
         while let Some((family, block)) = self.next_block(&mut hasher)? {
             let mut rest = &block[..];
@@ -258,7 +259,7 @@ impl<R: Read> SnapshotReader<R> {
     /// Reads and checks the next block; `None` at the trailer.
     pub(super) fn next_block(
         &mut self,
-        hasher: &mut blake3::Hasher,
+        hasher: &mut checksum::Blake3,
     ) -> Result<Option<(Family, Vec<u8>)>, StoreError> {
         let mut head = [0; 5];
         self.fill(&mut head[..4])?;
@@ -286,7 +287,7 @@ impl<R: Read> SnapshotReader<R> {
     /// Reads and checks the trailer.
     pub(super) fn check_trailer(
         &mut self,
-        mut hasher: blake3::Hasher,
+        mut hasher: checksum::Blake3,
         rows: u64,
     ) -> Result<(), StoreError> {
         let mut trailer = [0; TRAILER_BYTES];
@@ -295,7 +296,7 @@ impl<R: Read> SnapshotReader<R> {
         if rows.to_be_bytes() != trailer[..8] || rows != self.header.rows {
             return Err(corrupt("rows are missing"));
         }
-        if hasher.finalize().as_bytes()[..] != trailer[8..] {
+        if hasher.finish()[..] != trailer[8..] {
             return Err(corrupt("its hash is wrong"));
         }
         match self.file.read(&mut [0]) {

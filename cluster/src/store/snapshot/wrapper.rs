@@ -13,6 +13,7 @@
 use std::io::{self, Cursor, Read, Write};
 use std::path::Path;
 
+use peat_gateway_crypto::internal::checksum;
 use peat_gateway_proto::stored as proto;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::{Space, codec};
@@ -111,7 +112,7 @@ pub(crate) fn unwrapped<'r>(from: impl Read + 'r) -> Result<Box<dyn Read + 'r>, 
     if reader.header().cluster_version != WRAPPER_VERSION {
         return Ok(Box::new(reader.rewind()));
     }
-    let hasher = Some(blake3::Hasher::new());
+    let hasher = Some(checksum::Blake3::new());
     let chunks = Cursor::default();
     Ok(Box::new(Unwrapper { reader, hasher, chunks, rows: 0 }))
 }
@@ -119,14 +120,14 @@ pub(crate) fn unwrapped<'r>(from: impl Read + 'r) -> Result<Box<dyn Read + 'r>, 
 struct Unwrapper<R> {
     reader: SnapshotReader<R>,
     /// `None` once the trailer has been checked.
-    hasher: Option<blake3::Hasher>,
+    hasher: Option<checksum::Blake3>,
     chunks: Cursor<Vec<u8>>,
     rows: u64,
 }
 
 impl<R: Read> Unwrapper<R> {
     /// Reads the next block's chunks, or the trailer.
-    fn advance(&mut self, mut hasher: blake3::Hasher) -> Result<(), StoreError> {
+    fn advance(&mut self, mut hasher: checksum::Blake3) -> Result<(), StoreError> {
         let Some((_, block)) = self.reader.next_block(&mut hasher)? else {
             return self.reader.check_trailer(hasher, self.rows);
         };

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use ed25519_dalek::{Signature, VerifyingKey};
+use peat_gateway_crypto::internal::ed25519;
 use peat_gateway_state::audit::entry_hash;
 use peat_gateway_state::ids::{Hash32, PublicKey};
 use peat_gateway_state::query::AuditFault;
@@ -283,10 +283,7 @@ impl Chain {
 
 fn is_signed(chain: &str, checkpoint: &Checkpoint) -> bool {
     let statement = Checkpoint::statement(chain, checkpoint.head, checkpoint.signed_at);
-    let signature = hex::decode(&checkpoint.signature)
-        .ok()
-        .and_then(|bytes| Signature::from_slice(&bytes).ok());
-    let key = VerifyingKey::from_bytes(&checkpoint.public_key.0).ok();
-    key.zip(signature)
-        .is_some_and(|(key, signature)| key.verify_strict(statement.as_bytes(), &signature).is_ok())
+    let mut signature = [0; ed25519::SIGNATURE_BYTES];
+    hex::decode_to_slice(&checkpoint.signature, &mut signature).is_ok()
+        && ed25519::verify(&checkpoint.public_key.0, statement.as_bytes(), &signature)
 }

@@ -17,8 +17,7 @@ struct TestServer {
 }
 
 async fn start() -> TestServer {
-    // The provider is process-wide, so another test may have already installed it.
-    drop(rustls::crypto::ring::default_provider().install_default());
+    peat_gateway_crypto::internal::tls::install_provider();
     let (service, cluster) = service();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

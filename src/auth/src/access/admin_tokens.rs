@@ -3,10 +3,8 @@
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use hmac::{Hmac, KeyInit, Mac};
+use peat_gateway_crypto::internal::{constant_time, mac, sha256};
 use peat_gateway_state::ids::Hash32;
-use sha2::{Digest, Sha256};
-use subtle::{Choice, ConstantTimeEq};
 
 /// The set of admin tokens, stored only as hashes. Clones share the set, so a replacement affects all of them.
 #[derive(Clone)]
@@ -29,21 +27,20 @@ impl Tokens {
 
     /// Returns whether the presented token is in the set. Compares against every token in constant time.
     pub fn contains(&self, presented: &str) -> bool {
-        let digest: [u8; 32] = Sha256::digest(presented.as_bytes()).into();
+        let digest = sha256::digest(presented.as_bytes());
         let kept = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        let found = kept.iter().fold(Choice::from(0), |found, token| found | token.ct_eq(&digest));
-        found.into()
+        constant_time::contains(&kept, &digest)
     }
 
     /// Signs a session's text with one token, so that replacing the token invalidates the session.
     pub(super) fn sign(token: &str, text: &str) -> Hash32 {
-        signature(&Sha256::digest(token.as_bytes()).into(), text)
+        signature(&sha256::digest(token.as_bytes()), text)
     }
 
     /// Returns whether one of the current tokens produced this signature.
     pub(super) fn verify_signature(&self, text: &str, signed: &[u8]) -> bool {
         let kept = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        kept.iter().any(|token| signature(token, text).0.as_slice().ct_eq(signed).into())
+        kept.iter().any(|token| constant_time::equal(&signature(token, text).0, signed))
     }
 
     fn len(&self) -> usize {
@@ -53,7 +50,7 @@ impl Tokens {
 
 fn hashes<'a>(tokens: impl IntoIterator<Item = &'a str>) -> Vec<[u8; 32]> {
     let kept = tokens.into_iter().filter(|token| !token.is_empty());
-    kept.map(|token| Sha256::digest(token.as_bytes()).into()).collect()
+    kept.map(|token| sha256::digest(token.as_bytes())).collect()
 }
 
 impl fmt::Debug for Tokens {
@@ -63,6 +60,5 @@ impl fmt::Debug for Tokens {
 }
 
 fn signature(token_hash: &[u8; 32], text: &str) -> Hash32 {
-    let mac = Hmac::<Sha256>::new_from_slice(token_hash).expect("HMAC accepts keys of any length");
-    Hash32(mac.chain_update(text).finalize().into_bytes().into())
+    Hash32(mac::sign(token_hash, &[text.as_bytes()]))
 }

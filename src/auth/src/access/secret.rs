@@ -9,8 +9,8 @@
 
 use std::fmt;
 
+use peat_gateway_crypto::internal::{random, sha256};
 use peat_gateway_state::ids::{Hash32, ScopedId};
-use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use crate::Error;
@@ -50,7 +50,7 @@ pub struct Secret {
 impl Secret {
     pub(super) fn random(purpose: Purpose, id: ScopedId) -> Result<Self, Error> {
         let mut bits = Zeroizing::new([0; 32]);
-        getrandom::fill(bits.as_mut_slice()).map_err(|error| Error::internal(error.to_string()))?;
+        random::fill(bits.as_mut_slice()).map_err(|error| Error::internal(error.to_string()))?;
         Ok(Self { purpose, id, bits })
     }
 
@@ -78,7 +78,7 @@ impl Secret {
     /// Returns the hash that is stored in place of the secret. The secret is random, so a slow hash
     /// would add nothing.
     pub(super) fn hash(&self) -> Hash32 {
-        Hash32(Sha256::digest(self.bits.as_slice()).into())
+        Hash32(sha256::digest(self.bits.as_slice()))
     }
 }
 

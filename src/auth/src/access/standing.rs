@@ -1,11 +1,11 @@
 //! Decides whether the basis of a person's session or API token still holds (ADR 0054). Every request evaluates
 //! this against the replicated state, so access expires even if no leader is there to revoke it.
 
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{ApiToken, Identity, Person, Provider, Session, SessionBasis};
 use peat_gateway_state::{Reader, query};
 use serde_json::{Map, Value};
-use sha2::{Digest, Sha256};
 
 use super::membership::Membership;
 use super::{Operation, Resource};
@@ -157,7 +157,7 @@ pub(crate) fn trust_hash(provider: &Provider) -> Result<Hash32, Error> {
     if let Some(Value::Object(protocol)) = definition.get_mut("protocol") {
         protocol.retain(is_trust);
     }
-    Ok(Hash32(Sha256::digest(Value::Object(definition).to_string()).into()))
+    Ok(Hash32(sha256::digest(Value::Object(definition).to_string())))
 }
 
 /// Whether a session was confirmed under the provider's current trust settings.

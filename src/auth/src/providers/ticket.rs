@@ -11,8 +11,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use peat_gateway_crypto::internal::{random, sha256};
 use peat_gateway_identity::oidc::Attempt;
-use sha2::{Digest, Sha256};
 
 use crate::{Error, Kind};
 
@@ -70,7 +70,7 @@ pub(super) struct Ticket {
 impl Ticket {
     pub(super) fn new(destination: Destination, now_ms: u64) -> Result<Self, Error> {
         let mut bits = [0; 32];
-        getrandom::fill(&mut bits).map_err(|error| Error::internal(error.to_string()))?;
+        random::fill(&mut bits).map_err(|error| Error::internal(error.to_string()))?;
         let target = match &destination {
             Destination::Page(page) => URL_SAFE_NO_PAD.encode(page),
             Destination::Terminal(port) => port.to_string(),
@@ -93,10 +93,8 @@ impl Ticket {
     }
 
     pub(super) fn attempt(&self, redirect_uri: String) -> Attempt {
-        let [state, nonce, verifier]: [[u8; 32]; 3] =
-            ["state", "nonce", "verifier"].map(|purpose| {
-                Sha256::digest(format!("{purpose} {redirect_uri} {}", self.text)).into()
-            });
+        let [state, nonce, verifier]: [[u8; 32]; 3] = ["state", "nonce", "verifier"]
+            .map(|purpose| sha256::digest(format!("{purpose} {redirect_uri} {}", self.text)));
         // SAML limits the state to 80 bytes, and uses the nonce as the request ID, which must not start with a
         // digit.
         let state = match self.destination {

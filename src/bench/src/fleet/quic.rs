@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use automerge::sync::Message;
+use peat_gateway_crypto::internal::random;
 use peat_gateway_mesh::batch::{BATCH_TTL, SyncBatch};
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::{Acceptor, MeshEndpoint, PeerAddress};
@@ -42,7 +43,7 @@ pub(super) async fn bind() -> anyhow::Result<MeshEndpoint> {
 /// The operating system provides no randomness.
 pub(super) fn random_secret() -> anyhow::Result<[u8; 32]> {
     let mut secret = [0; 32];
-    getrandom::fill(&mut secret).context("could not generate a key")?;
+    random::fill(&mut secret).context("could not generate a key")?;
     Ok(secret)
 }
 

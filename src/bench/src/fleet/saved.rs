@@ -7,7 +7,7 @@
 use std::iter::repeat_n;
 
 use automerge::{ActorId, ChangeHash};
-use sha2::{Digest, Sha256};
+use peat_gateway_crypto::internal::sha256;
 
 use super::fields::{FIELDS, value};
 
@@ -48,7 +48,7 @@ pub(super) fn save(actors: &[ActorId], head: ChangeHash) -> Vec<u8> {
     unsigned(&mut body, actors.len() as u64 - 1);
     let mut header = vec![DOCUMENT_CHUNK];
     unsigned(&mut header, body.len() as u64);
-    let checksum = Sha256::new().chain_update(&header).chain_update(&body).finalize();
+    let checksum = sha256::digest_parts([header.as_slice(), body.as_slice()]);
     [&MAGIC, &checksum[..4], &header, &body].concat()
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use automerge::sync::Message;
 use minicbor::{Decoder, Encoder};
-use sha2::{Digest as _, Sha256};
+use peat_gateway_crypto::internal::sha256;
 use tokio::task::JoinSet;
 
 use super::device::{Behavior, Device, SyncStyle};
@@ -119,7 +119,7 @@ impl Trial {
             let device = Device::new(behavior, arrivals.ledger.clone());
             devices.push(Arc::clone(&device));
             let id = format!("unit-{number}");
-            let document_id = base58check(&Sha256::digest(&id)[..16]);
+            let document_id = base58check(&sha256::digest(&id)[..16]);
             clients.spawn(Client { device, id, document_id }.run(format!("127.0.0.1:{port}")));
         }
         load::wait_for_peers(&mut servers, &devices).await?;
@@ -224,7 +224,7 @@ impl Client {
 
 /// Encodes bytes as automerge-repo's document IDs are encoded.
 fn base58check(bytes: &[u8]) -> String {
-    let checked = [bytes, &Sha256::digest(Sha256::digest(bytes))[..4]].concat();
+    let checked = [bytes, &sha256::digest(sha256::digest(bytes))[..4]].concat();
     // Least significant first.
     let mut digits: Vec<usize> = Vec::new();
     for byte in &checked {

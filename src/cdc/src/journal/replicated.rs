@@ -1,6 +1,7 @@
 //! Implements [`Journal`] with this node's state and the leader's proposals.
 
 use peat_gateway_cluster::{Changes, Handle, ProposeError};
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_host::internal::DeliveryMemory;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_leader::LeaderWork;
@@ -17,7 +18,6 @@ use peat_gateway_state::record::{
     Coverage, Cursor, DeadLetter, JournalEvent, JournalRow, Relocation, Sink, SinkHistory,
 };
 use peat_gateway_state::{Command, Outcome, ReadError, Reader, RejectionKind, codec};
-use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -77,7 +77,7 @@ impl ReplicatedJournal {
         event: &JournalEvent,
     ) -> Result<StagedDeadLetter, WorkError> {
         let row = codec::encode(&JournalRow::of(sequence, event.clone()));
-        let id = Hash32(Sha256::digest(&row).into());
+        let id = Hash32(sha256::digest(&row));
         let mut staged = StagedDeadLetter {
             app_id: event.app_id.clone(),
             document: event.document.clone(),

@@ -21,9 +21,8 @@ mod replay_tests;
 mod tests;
 mod tree;
 
-use hmac::{Hmac, KeyInit, Mac};
+use peat_gateway_crypto::internal::{mac, random};
 use peat_gateway_state::record::Redaction;
-use sha2::Sha256;
 use zeroize::Zeroizing;
 
 use self::fields::{Fields, Position, Rule};
@@ -57,14 +56,14 @@ pub fn validate_keeping(keep: &[String], redaction: &Redaction) -> Result<(), In
 /// The operating system has no source of randomness.
 pub fn generate_hash_key() -> SecretText {
     let mut bytes = Zeroizing::new([0; GENERATED_KEY_BYTES]);
-    getrandom::fill(bytes.as_mut_slice()).expect("a running node has a source of randomness");
+    random::fill(bytes.as_mut_slice()).expect("a running node has a source of randomness");
     SecretText::new(hex::encode(bytes.as_slice()))
 }
 
 /// Applies one sink's redaction.
 pub(crate) struct Redactor {
     fields: Fields,
-    mac: Hmac<Sha256>,
+    mac: mac::Key,
 }
 
 impl Redactor {
@@ -79,7 +78,7 @@ impl Redactor {
             let why = "is required to hash fields; set it in the sink's credentials";
             return Err(Invalid::of("hash_key", why));
         }
-        let mac = Hmac::new_from_slice(key.as_bytes()).expect("HMAC accepts keys of any length");
+        let mac = mac::Key::new(key.as_bytes());
         Ok(Self { fields: Fields::parse(keep, redaction)?, mac })
     }
 
@@ -165,7 +164,7 @@ impl Redactor {
             return out.push_str(value.text);
         }
         let message = value.string().unwrap_or_else(|| value.canonical().into());
-        let hash = self.mac.clone().chain_update(message.as_bytes()).finalize().into_bytes();
+        let hash = self.mac.sign(&[message.as_bytes()]);
         out.extend(["\"", &hex::encode(hash), "\""]);
     }
 }

@@ -1,10 +1,10 @@
 //! Functions for destinations that keep a log of events, and that drop duplicates by event ID.
 
 use bytes::Bytes;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
 use peat_gateway_state::record::EventKind;
 use serde::Deserialize;
-use sha2::{Digest, Sha256};
 
 use super::{Delivery, Stored, StoredContent};
 
@@ -13,7 +13,7 @@ const FINGERPRINT_BYTES: usize = 6;
 
 /// Returns a short name for a text of any length.
 pub(super) fn fingerprint(text: &str) -> String {
-    hex::encode(&Sha256::digest(text)[..FINGERPRINT_BYTES])
+    hex::encode(&sha256::digest(text)[..FINGERPRINT_BYTES])
 }
 
 /// Returns a body from the log if it is an event of one of the organization's documents in these formations.

@@ -152,7 +152,7 @@ impl SinkType {
     /// The settings or credentials are invalid, or this build lacks the sink type's feature.
     pub fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         // Some client libraries use the process-wide crypto provider. It may already be installed.
-        rustls::crypto::ring::default_provider().install_default().ok();
+        peat_gateway_crypto::internal::tls::install_provider();
         self.client().map_err(missing_feature)?.open(context)
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use peat_gateway_api_types::{Partitioning, SinkOptions, SinkRoute};
+use peat_gateway_crypto::internal::tls;
 use peat_gateway_state::command::COVERAGE_FROM;
 use peat_gateway_state::internal::{DELETION_REASONS_FROM, SINK_ROUTES_FROM, proxied_sinks_from};
 use peat_gateway_state::record::{Sink, SinkKind};
@@ -107,7 +108,7 @@ impl Settings {
     /// # Errors
     /// As for [`SinkType::open`].
     pub fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        rustls::crypto::ring::default_provider().install_default().ok();
+        tls::install_provider();
         match &self.sink_type {
             #[cfg(feature = "kafka")]
             SinkType::Kafka(sink) => kafka::open(sink, &self.options, context),

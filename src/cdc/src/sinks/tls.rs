@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use peat_gateway_crypto::internal::tls;
 use peat_gateway_host::pem;
 use peat_gateway_net::internal::aws_authorities;
 use peat_gateway_net::trust;
@@ -34,7 +35,7 @@ impl Tls {
                 let key = pem::parse_private_key(key.expose().as_bytes())
                     .map_err(|error| invalid_pem("client_key", &error))?;
                 let chain = pem::leaf_first(certificates("client_certificate", chain)?, &key);
-                let provider = rustls::crypto::ring::default_provider();
+                let provider = tls::provider();
                 let certified =
                     CertifiedKey::from_der(chain, key.clone_key(), &provider).map_err(|error| {
                         Invalid::of(

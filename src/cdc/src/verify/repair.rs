@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{EventKind, JournalEvent, Provenance, event_id};
 use peat_gateway_state::{ReadError, Reader};
-use sha2::{Digest, Sha256};
 
 use super::findings::Findings;
 use super::job::Verification;
@@ -128,7 +128,7 @@ impl Verification {
     /// Returns a tombstone for a document that the gateway doesn't have.
     fn tombstone(&self, app: &AppId, key: &DocumentKey) -> JournaledEvent {
         // The ID is unique, so that consumers don't discard the event as a duplicate of an earlier repair.
-        let change_hash = Hash32(Sha256::digest(ulid::Ulid::generate().to_bytes()).into());
+        let change_hash = Hash32(sha256::digest(ulid::Ulid::generate().to_bytes()));
         let event = JournalEvent {
             event_id: event_id(&self.sink.org_id, app, key, EventKind::Tombstone, &change_hash),
             app_id: app.clone(),

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::ids::AppId;
 use peat_gateway_state::record::{Document, EventKind};
-use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 
 use super::{DocumentId, Error};
@@ -75,7 +75,7 @@ pub(super) fn digest(json: &[u8]) -> Option<Digest> {
 }
 
 fn digest_of(value: &Node<'_>) -> Digest {
-    Sha256::digest(value.canonical()).into()
+    sha256::digest(value.canonical())
 }
 
 impl Replica {

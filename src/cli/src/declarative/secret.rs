@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use peat_gateway_api_types::Credentials;
 use peat_gateway_config::{Environment as _, PathError, Process, read_path};
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_host::saved_text::trim;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
-use sha2::{Digest as _, Sha256};
 use utoipa::{PartialSchema as _, ToSchema};
 use zeroize::Zeroizing;
 
@@ -124,7 +124,7 @@ fn variable_part(name: &str) -> String {
         name.split(|one: char| !one.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let mut words: Vec<String> = words.map(str::to_ascii_uppercase).collect();
     if words.join("-").to_ascii_lowercase() != name {
-        let hash = Sha256::digest(name);
+        let hash = sha256::digest(name);
         words.push(hex::encode_upper(&hash[..CHECKSUM_BYTES]));
     }
     words.join("_")

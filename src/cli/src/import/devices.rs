@@ -8,10 +8,10 @@ use std::path::Path;
 
 use clap::ValueEnum as _;
 use clap::builder::TypedValueParser as _;
-use ed25519_dalek::VerifyingKey;
 use peat_gateway_api_types::Rights;
 use peat_gateway_api_types::invisible_chars::is_invisible;
 use peat_gateway_config::internal::duration::{self, Unit};
+use peat_gateway_crypto::internal::ed25519;
 use peat_gateway_state::record::TOKEN_LABEL_BYTES_MAX;
 
 use super::table::{self, ColumnNames, Row};
@@ -157,10 +157,10 @@ fn public_key(text: &str) -> Result<String, String> {
     let mut key = [0; 32];
     let digits = hexadecimal(text).ok().filter(|hex| hex::decode_to_slice(hex, &mut key).is_ok());
     let digits = digits.ok_or("the public key must be 64 hexadecimal digits, or empty")?;
-    match VerifyingKey::from_bytes(&key) {
-        Ok(key) if !key.is_weak() => Ok(digits),
-        _ => Err("the public key is not a valid Ed25519 key; check it for typos".to_owned()),
+    if !ed25519::is_valid_key(&key) {
+        return Err("the public key is not a valid Ed25519 key; check it for typos".to_owned());
     }
+    Ok(digits)
 }
 
 fn permissions(text: &str) -> Result<u32, String> {

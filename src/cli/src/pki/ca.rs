@@ -1,5 +1,6 @@
 //! A CA that issues the nodes' certificates: a generated one, or the operator's.
 
+use peat_gateway_crypto::internal::tls;
 use peat_gateway_host::pem;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
@@ -7,7 +8,6 @@ use rcgen::{
     SignatureAlgorithm, SigningKey,
 };
 use rustls::SignatureScheme;
-use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::Signer;
 use time::{Duration, OffsetDateTime};
@@ -63,7 +63,7 @@ impl Ca {
         bundle: &[CertificateDer<'static>],
         key: &PrivateKeyDer<'_>,
     ) -> Result<Self, Error> {
-        let key = any_supported_type(key).map_err(|_| Error::UnsupportedKey)?;
+        let key = tls::signing_key(key).map_err(|_| Error::UnsupportedKey)?;
         let public_key = key.public_key();
         let (certificate, parsed) = bundle
             .iter()

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use peat_gateway_crypto::internal::tls;
 use peat_gateway_host::pem;
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::ring::default_provider;
-use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, RootCertStore};
@@ -37,7 +36,7 @@ pub(crate) struct Verified {
 impl Identity {
     /// Finds the certificate that belongs to `key`.
     pub(crate) fn new(all: Certificates, key: PrivateKeyDer<'static>) -> Result<Self, Error> {
-        let signer = any_supported_type(&key).map_err(|_| Error::UnsupportedKey)?;
+        let signer = tls::signing_key(&key).map_err(|_| Error::UnsupportedKey)?;
         let mut others = pem::leaf_first(all, &key);
         let leaf = others.first().ok_or(Error::KeyMismatch)?;
         if Some(der::parse(leaf)?.public_key().raw) != signer.public_key().as_deref() {
@@ -197,7 +196,7 @@ fn handshake(
         roots.add(ca.clone()).map_err(|error| Error::Rejected(error.to_string()))?;
     }
     let roots = Arc::new(roots);
-    let provider = Arc::new(default_provider());
+    let provider = tls::provider();
     let now = UnixTime::now();
     let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone());
     let servers = servers.build().map_err(|_| Error::Untrusted)?;

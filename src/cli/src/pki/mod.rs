@@ -10,6 +10,7 @@ pub(crate) mod chain;
 mod der;
 
 pub use ca::Ca;
+use peat_gateway_crypto::internal::random;
 use peat_gateway_host::pem::ParseError;
 use thiserror::Error;
 
@@ -46,7 +47,7 @@ pub struct Pair {
 pub enum Error {
     /// The system's random number generator failed.
     #[error("could not get random bytes: {0}")]
-    Random(getrandom::Error),
+    Random(random::Error),
     /// A certificate could not be encoded or signed.
     #[error("could not create a certificate: {0}")]
     Create(#[from] rcgen::Error),
@@ -110,6 +111,6 @@ pub fn random_secret() -> Result<String, Error> {
 
 fn random_bytes<const N: usize>() -> Result<[u8; N], Error> {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(Error::Random)?;
+    random::fill(&mut bytes).map_err(Error::Random)?;
     Ok(bytes)
 }

@@ -4,8 +4,8 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 
 use peat_gateway_config::Process;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_host::private_file;
-use sha2::{Digest as _, Sha256};
 
 use super::certificates::bundle_name;
 use super::directory::Directory;
@@ -40,7 +40,7 @@ pub(super) fn save(mut all: Contexts, new: &Directory) -> Result<(), Failure> {
     // The prepared directory belongs offline, so the context gets its own copy of the CAs.
     let cas = &new.files[&bundle_name(Purpose::Api)];
     let directory = saved_contexts::directory(&Process)?;
-    let ca = directory.join(format!("ca-{:.16}.pem", hex::encode(Sha256::digest(cas))));
+    let ca = directory.join(format!("ca-{:.16}.pem", hex::encode(sha256::digest(cas))));
     let created = DirBuilder::new().recursive(true).mode(0o700).create(&directory);
     created.and_then(|()| private_file::replace(&ca, cas)).map_err(|error| {
         Failure::new(Exit::Failed, format!("could not write {}: {error}", ca.display()))

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use peat_gateway_crypto::internal::tls;
 use reqwest::Url;
 use zeroize::Zeroizing;
 
@@ -53,8 +54,7 @@ impl Builder {
     /// A URL is malformed, or TLS can't be initialized.
     pub fn build(self) -> Result<Client, Error> {
         let urls = self.urls.iter().map(|text| base_url(text)).collect::<Result<_, _>>()?;
-        // This fails only if a provider is already installed.
-        drop(rustls::crypto::ring::default_provider().install_default());
+        tls::install_provider();
         let http = self
             .http
             .unwrap_or_default()

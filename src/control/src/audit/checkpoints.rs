@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use ed25519_dalek::{Signer, SigningKey};
 use peat_gateway_api_types::audit::entry::AuditEntryView;
+use peat_gateway_crypto::internal::{ed25519, random};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::chain_name;
@@ -101,13 +101,13 @@ impl Checkpoints {
     }
 
     /// Returns the cluster's signing key; `None` before its first checkpoint.
-    pub(crate) async fn signing_key(&self) -> Result<Option<SigningKey>, Error> {
+    pub(crate) async fn signing_key(&self) -> Result<Option<ed25519::KeyPair>, Error> {
         let snapshot = self.store.read_local().await?;
         let Some(sealed) = query::audit_key(snapshot.reader())? else { return Ok(None) };
         let binding = key_binding(seal_domain(&snapshot)?);
         drop(snapshot);
         let seed = self.keyring.open(&binding, &sealed.envelope).await?;
-        Ok(Some(SigningKey::from_bytes(seed.as_slice().try_into().map_err(Error::internal)?)))
+        Ok(Some(ed25519::KeyPair::from_seed(seed.as_slice().try_into().map_err(Error::internal)?)))
     }
 
     /// Signs a chain as this node.
@@ -128,12 +128,12 @@ impl Checkpoints {
         let (key, new_key) = match self.signing_key().await? {
             Some(key) => (key, None),
             None => {
-                let mut seed = Zeroizing::new([0; ed25519_dalek::SECRET_KEY_LENGTH]);
-                getrandom::fill(seed.as_mut_slice())
+                let mut seed = Zeroizing::new([0; ed25519::SEED_BYTES]);
+                random::fill(seed.as_mut_slice())
                     .map_err(|error| Error::internal(error.to_string()))?;
                 let envelope = self.keyring.seal(&binding, seed.as_slice()).await?;
                 (
-                    SigningKey::from_bytes(&seed),
+                    ed25519::KeyPair::from_seed(&seed),
                     Some(SealedSecret { envelope, record_version: binding.version }),
                 )
             }
@@ -141,13 +141,9 @@ impl Checkpoints {
         let signed_at = unix_ms();
         let signature =
             key.sign(Checkpoint::statement(chain_name(chain), head, signed_at).as_bytes());
-        let public_key = PublicKey(key.verifying_key().to_bytes());
-        let checkpoint = Checkpoint {
-            head,
-            signed_at,
-            public_key,
-            signature: hex::encode(signature.to_bytes()),
-        };
+        let public_key = PublicKey(key.public_key());
+        let checkpoint =
+            Checkpoint { head, signed_at, public_key, signature: hex::encode(signature) };
         Ok(Command::SignAudit(SignAudit { org_id: chain.cloned(), checkpoint, new_key }))
     }
 }

@@ -7,6 +7,7 @@
 //! ```
 
 pub use peat_gateway_api_types::statements::attestation_statement;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_identity::oidc::Token;
 use peat_gateway_identity::{DeviceCode, PollResult, certificate};
 use peat_gateway_state::command::Entitlement;
@@ -15,7 +16,6 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Attestation, EnrollmentPolicy, Formation, RuleGrant};
 use rustls::pki_types::CertificateDer;
-use sha2::{Digest, Sha256};
 
 use super::rule_set::RuleInput;
 use super::{Applicant, Enrollment, Evidence, FormationRef, ProviderCredentials, tokens};
@@ -161,11 +161,9 @@ impl Enrollment {
         };
         // A machine gets a new token for each formation that it joins, but uses the same certificate for all.
         let proof_hash = Hash32(match method {
-            "certificate" => Sha256::new()
-                .chain_update(identity.proof_hash)
-                .chain_update(&formation.mesh_id)
-                .finalize()
-                .into(),
+            "certificate" => {
+                sha256::digest_parts([identity.proof_hash.as_slice(), formation.mesh_id.as_bytes()])
+            }
             _ => identity.proof_hash,
         });
         let voucher = Box::new(Attestation {

@@ -1,12 +1,11 @@
 //! Enrollment tokens: `peat_<token id>_<secret>`. The secret is shown once, and only its hash is stored.
 
+use peat_gateway_crypto::internal::{constant_time, random, sha256};
 use peat_gateway_state::command::{CreateToken, DeleteToken, RevokeToken};
 use peat_gateway_state::ids::{Hash32, TokenId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{EnrollmentToken, Tier, imported_token_hash, imported_token_id};
 use peat_gateway_state::{Command, Outcome, query};
-use sha2::{Digest, Sha256};
-use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
 use super::FormationRef;
@@ -74,7 +73,7 @@ impl PresentedToken {
 }
 
 fn hash(secret: &str) -> Hash32 {
-    Hash32(Sha256::digest(secret.as_bytes()).into())
+    Hash32(sha256::digest(secret.as_bytes()))
 }
 
 /// Manages enrollment tokens.
@@ -104,8 +103,7 @@ impl EnrollmentTokens {
         check_validity("/certificate_validity_ms", new.certificate_validity_ms)?;
         let token_id = TokenId::from_trusted(ulid::Ulid::generate().to_string());
         let mut random = Zeroizing::new([0; SECRET_BYTES]);
-        getrandom::fill(random.as_mut_slice())
-            .map_err(|error| Error::internal(error.to_string()))?;
+        random::fill(random.as_mut_slice()).map_err(|error| Error::internal(error.to_string()))?;
         let secret = Zeroizing::new(hex::encode(random.as_slice()));
         let secret_hash = hash(&secret);
         let command = Command::CreateToken(CreateToken {
@@ -234,7 +232,7 @@ pub(super) fn usable_token(
 ) -> Result<EnrollmentToken, Error> {
     let token = match PresentedToken::parse(presented) {
         Some(presented) => query::token(snapshot.reader(), &scope.org, &presented.token_id)?
-            .filter(|token| token.secret_hash.0.ct_eq(&presented.secret_hash.0).into()),
+            .filter(|token| constant_time::equal(&token.secret_hash.0, &presented.secret_hash.0)),
         None => None,
     };
     token

@@ -3,6 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use peat_gateway_api_types::{Access, FormationSpec, SecretText, SpecUsage};
+use peat_gateway_crypto::internal::random;
 use peat_gateway_keys::SecretKind;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_mesh::policy::Policy;
@@ -213,7 +214,7 @@ fn fresh_genesis(name: &str, policy: EnrollmentPolicy) -> Result<Genesis, Error>
         EnrollmentPolicy::Strict => Policy::Strict,
     };
     let mut seed = Zeroizing::new([0; 32]);
-    getrandom::fill(seed.as_mut_slice()).map_err(|error| Error::internal(error.to_string()))?;
+    random::fill(seed.as_mut_slice()).map_err(|error| Error::internal(error.to_string()))?;
     // For display only. The formation's own creation time is stamped by the leader.
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let created_at_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);

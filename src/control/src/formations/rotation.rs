@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_api_types::{RenewalGrace, RotationBody, RotationView, SecretText};
+use peat_gateway_crypto::internal::random;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_keys::SecretKind;
 use peat_gateway_mesh::certificate::{Claims, MeshCertificate};
@@ -180,7 +181,7 @@ fn successor(old: &Genesis, body: &RotationBody) -> Result<Genesis, Error> {
 
 fn random() -> Result<Zeroizing<[u8; 32]>, Error> {
     let mut bytes = Zeroizing::new([0; 32]);
-    getrandom::fill(bytes.as_mut_slice()).map_err(|error| Error::internal(error.to_string()))?;
+    random::fill(bytes.as_mut_slice()).map_err(|error| Error::internal(error.to_string()))?;
     Ok(bytes)
 }
 

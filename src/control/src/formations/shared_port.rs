@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 
 use peat_gateway_api_types::{Access, FormationSpec};
+use peat_gateway_crypto::internal::random;
 use peat_gateway_keys::{Binding, SecretKind};
 use peat_gateway_mesh::identity::SecretKey;
 use peat_gateway_service::internal::expiry_time;
@@ -130,7 +131,7 @@ impl Formations {
             return Ok(None);
         }
         let mut seed = Zeroizing::new([0; KEY_BYTES]);
-        getrandom::fill(seed.as_mut_slice()).map_err(|error| Error::internal(error.to_string()))?;
+        random::fill(seed.as_mut_slice()).map_err(|error| Error::internal(error.to_string()))?;
         let envelope = self.keyring.seal(&key_binding(seal_domain), seed.as_slice()).await?;
         Ok(Some(SealedSecret { envelope, record_version: KEY_VERSION }))
     }

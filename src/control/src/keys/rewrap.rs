@@ -15,6 +15,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_cluster::ProposeError;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_keys::{Binding, KeyError, Keyring, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{Fence, REWRAP_LATE_WRITES_MS, RewrapSecrets, RewrappedRow};
@@ -22,7 +23,6 @@ use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::query::{self, SealedRow};
 use peat_gateway_state::record::{ClusterSettings, KeyRewrap};
 use peat_gateway_state::{Command, Outcome, ReadError, Reader, keys};
-use sha2::{Digest, Sha256};
 use tracing::{info, warn};
 
 /// The name by which existing log filters select this module.
@@ -234,7 +234,7 @@ fn replacement(row: &SealedRow, envelope: Vec<u8>) -> RewrappedRow {
     RewrappedRow {
         space: row.space.byte(),
         key: row.key.clone(),
-        before: Hash32(Sha256::digest(&row.secret.envelope).into()),
+        before: Hash32(sha256::digest(&row.secret.envelope)),
         envelope,
     }
 }

@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use peat_gateway_client::types::statements::{Purpose, statement};
 use peat_gateway_client::types::{EnrollBody, PoliciesBody, PolicyRule, PresenceUpdate};
 use peat_gateway_client::{Error, requests};
+use peat_gateway_crypto::internal::ed25519;
 use peat_gateway_mesh::credentials::Credentials;
 use peat_gateway_mesh::identity::{SecretKey, endpoint_secret};
 use peat_gateway_mesh::node::NodeConfig;
@@ -104,11 +105,12 @@ async fn expect_heartbeats(demo: &mut Demo, period: Option<Duration>) -> Result<
 async fn enroll(demo: &mut Demo, name: &str, key: &SecretKey) -> Result<(), DevError> {
     let timestamp_ms = (unix_time_s() * 1000.0) as u64;
     let signed = statement(Purpose::Enroll, ORG, FORMATION, timestamp_ms, name);
+    let key = ed25519::KeyPair::from_seed(&key.to_bytes());
     let body = EnrollBody {
-        public_key: hex::encode(key.public().as_bytes()),
+        public_key: hex::encode(key.public_key()),
         node_id: name.into(),
         timestamp_ms,
-        signature: hex::encode(key.sign(signed.as_bytes()).to_bytes()),
+        signature: hex::encode(key.sign(signed.as_bytes())),
         ..EnrollBody::default()
     };
     let result = step(demo, "enroll a device", requests::enroll(ORG, FORMATION, &body)).await;

@@ -29,10 +29,10 @@ use std::sync::Arc;
 
 pub use crl::CrlBudget;
 pub use names::claimed_subject;
+use peat_gateway_crypto::internal::sha256;
 pub use peat_gateway_identity_types::certificate::{CrlStatus, NameFrom, Revocation, Settings};
 pub use possession::{any_client, check_possession, prove_possession};
 use rustls::pki_types::CertificateDer;
-use sha2::{Digest, Sha256};
 pub use store::{CrlStore, ImportedCrl, Ledger};
 use tokio::sync::mpsc;
 
@@ -142,7 +142,7 @@ impl Checker {
             name,
             groups: names::units(holder),
             claims,
-            proof_hash: Sha256::digest(signed.content).into(),
+            proof_hash: sha256::digest(signed.content),
             valid_until_ms: holder.validity_ms().end,
         })
     }

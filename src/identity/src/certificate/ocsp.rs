@@ -3,7 +3,7 @@
 //! Requests have no nonce, as in RFC 5019, because large CAs sign their responses in advance. A response's
 //! validity period limits how long it can be replayed.
 
-use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use peat_gateway_crypto::internal::checksum;
 use x509_cert::der::asn1::OctetString;
 use x509_cert::der::oid::db::rfc5280::{ID_AD_OCSP, ID_KP_OCSP_SIGNING};
 use x509_cert::der::oid::db::rfc5912::ID_SHA_1;
@@ -124,7 +124,7 @@ fn encode_request(
     issuer: &ParsedCertificate,
 ) -> der::Result<(CertId, Vec<u8>)> {
     // SHA-1 is used only to identify the issuer, and is the only hash that every responder supports.
-    let hash = |bytes: &[u8]| OctetString::new(digest(&SHA1_FOR_LEGACY_USE_ONLY, bytes).as_ref());
+    let hash = |bytes: &[u8]| OctetString::new(checksum::sha1_thumbprint(bytes));
     let id = CertId {
         hash_algorithm: AlgorithmIdentifierOwned { oid: ID_SHA_1, parameters: Some(Any::null()) },
         issuer_name_hash: hash(&certificate.fields.issuer.to_der()?)?,

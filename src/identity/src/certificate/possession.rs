@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use peat_gateway_crypto::internal::tls;
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::ring::sign::any_supported_type;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, SignatureScheme};
 
 use super::rejected;
-use super::x509::{ParsedCertificate, algorithms};
+use super::x509::ParsedCertificate;
 use crate::Error;
 
 /// Checks that the certificate's key signed `statement`: RSA (PKCS #1 or PSS) or ECDSA (DER) with SHA-2, or Ed25519.
@@ -37,9 +37,9 @@ pub fn check_possession(
 /// # Errors
 /// [`Error::Misconfigured`] if TLS doesn't support the key type.
 pub fn prove_possession(key: &PrivateKeyDer<'_>, statement: &str) -> Result<Vec<u8>, Error> {
-    let signer = any_supported_type(key)
+    let signer = tls::signing_key(key)
         .ok()
-        .and_then(|key| key.choose_scheme(&algorithms().supported_schemes()));
+        .and_then(|key| key.choose_scheme(&tls::signature_algorithms().supported_schemes()));
     signer.and_then(|signer| signer.sign(statement.as_bytes()).ok()).ok_or_else(|| {
         let why = "the certificate's key can't sign: expected RSA of 2,048 to 4,096 bits, P-256, P-384 or Ed25519";
         Error::Misconfigured(why.to_owned())
@@ -52,7 +52,7 @@ pub fn prove_possession(key: &PrivateKeyDer<'_>, statement: &str) -> Result<Vec<
 /// The provider, and therefore the set of trusted CAs, is known only from the request, so callers must follow up
 /// with [`Checker::verify`](super::Checker::verify).
 pub fn any_client() -> Arc<dyn ClientCertVerifier> {
-    Arc::new(AnyClient(algorithms()))
+    Arc::new(AnyClient(tls::signature_algorithms()))
 }
 
 #[derive(Debug)]

@@ -4,8 +4,7 @@ use std::fmt::Display;
 use std::ops::Range;
 use std::time::Duration;
 
-use ring::digest::{SHA256, digest};
-use rustls::crypto::WebPkiSupportedAlgorithms;
+use peat_gateway_crypto::internal::{sha256, tls};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
 use x509_cert::der::asn1::{AnyRef, BitStringRef};
@@ -62,7 +61,7 @@ impl ParsedCertificate {
     /// Returns a hash of what [`ParsedCertificate::is_same_ca`] compares, in hex.
     pub(super) fn ca_id(&self) -> String {
         let subject = self.fields.subject.to_der().unwrap_or_default();
-        hex::encode(digest(&SHA256, &[&subject, self.key()].concat()))
+        hex::encode(sha256::digest([&subject, self.key()].concat()))
     }
 
     /// Whether the unsigned copy of the signature algorithm matches the signed one (RFC 5280 §4.1.1.2).
@@ -116,7 +115,7 @@ impl ParsedCertificate {
         let Ok(key) = self.fields.subject_public_key_info.to_der() else { return false };
         let key = SubjectPublicKeyInfoDer::from(key);
         let Ok(key) = webpki::RawPublicKeyEntity::try_from(&key) else { return false };
-        algorithms()
+        tls::signature_algorithms()
             .all
             .iter()
             .filter(|known| {
@@ -142,11 +141,6 @@ impl<'a> Signed<'a> {
             signature: BitStringRef::decode(&mut reader)?.raw_bytes(),
         })
     }
-}
-
-/// Returns the TLS signature algorithms, which exclude SHA-1 and RSA keys shorter than 2,048 bits.
-pub(super) fn algorithms() -> WebPkiSupportedAlgorithms {
-    rustls::crypto::ring::default_provider().signature_verification_algorithms
 }
 
 /// Parses the PEM sections of one type, tolerating indentation and a byte order mark added by an editor.

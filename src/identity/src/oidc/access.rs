@@ -2,8 +2,8 @@
 
 use openidconnect::core::CoreTokenType;
 use openidconnect::{AccessToken, IntrospectionUrl, TokenIntrospectionResponse};
+use peat_gateway_crypto::internal::sha256;
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 
 use super::claims::{Audience, VerifiedClaims};
 use super::client::typed_url;
@@ -53,11 +53,10 @@ impl Checker {
         }
         let metadata = &self.discovery.current().await?.metadata;
         let claims = self.introspected(metadata, token, "is not a signed JWT").await?;
-        let proof_hash = match text(&claims, "jti") {
-            Some(id) => Sha256::digest(format!("{} {id}", self.settings.issuer_url)),
-            None => Sha256::digest(token.trim_end_matches('=')),
+        let hash = match text(&claims, "jti") {
+            Some(id) => sha256::digest(format!("{} {id}", self.settings.issuer_url)),
+            None => sha256::digest(token.trim_end_matches('=')),
         };
-        let hash = proof_hash.into();
         let checked =
             VerifiedClaims::new(claims, hash, &self.settings, metadata, Audience::Api, now_ms)?;
         self.accept(checked, now_ms)
@@ -87,7 +86,7 @@ impl Checker {
                 claims.entry(name).or_insert_with(|| value.clone());
             }
         }
-        let hash = Sha256::digest(&token.signed).into();
+        let hash = sha256::digest(&token.signed);
         let mut checked =
             VerifiedClaims::new(claims, hash, &self.settings, metadata, Audience::Api, now_ms)?;
         assurance::check(&checked.claims, &self.settings, now_ms)?;

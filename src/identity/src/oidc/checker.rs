@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sha2::{Digest, Sha256};
+use peat_gateway_crypto::internal::sha256;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
@@ -80,7 +80,7 @@ impl Checker {
         }
         let Token { claims, signed, .. } = Arc::unwrap_or_clone(token);
         // ECDSA signatures are malleable, so the signature is excluded from the hash.
-        let hash = Sha256::digest(signed).into();
+        let hash = sha256::digest(signed);
         VerifiedClaims::new(claims, hash, &self.settings, &cached.metadata, audience, now_ms)
     }
 }

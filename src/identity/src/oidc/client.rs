@@ -12,7 +12,7 @@ use openidconnect::{
     AuthType, ClientId, ClientSecret, EmptyAdditionalClaims, EndpointNotSet, EndpointSet,
     IssuerUrl, JsonWebKeySet, StandardErrorResponse, StandardTokenIntrospectionResponse, TokenUrl,
 };
-use ring::rand::{SecureRandom, SystemRandom};
+use peat_gateway_crypto::internal::random;
 use serde_json::{Value, json};
 
 use super::discovery::{Metadata, endpoint};
@@ -155,7 +155,7 @@ impl Checker {
             &metadata.issuer
         };
         let mut id = [0; 16];
-        SystemRandom::new().fill(&mut id).map_err(|_| {
+        random::fill(&mut id).map_err(|_| {
             Error::Unavailable("the system's random number generator failed".to_owned())
         })?;
         let client = &self.settings.client_id;

@@ -1,12 +1,12 @@
 //! The private key with which the gateway authenticates to a provider (`private_key_jwt`, RFC 7523).
 //!
-//! Signing goes through rustls, which reads every common key format and signs with `ring` in constant time.
+//! Signing goes through rustls, which reads every common key format and signs in constant time.
 
 use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use ring::digest::{self, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
+use peat_gateway_crypto::internal::{checksum, sha256, tls};
 use rustls::SignatureScheme;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -73,15 +73,12 @@ impl ClientKey {
 
     fn parse(pem: &[u8]) -> Result<Self, ClientKeyError> {
         let der = PrivateKeyDer::from_pem_slice(pem).map_err(|_| ClientKeyError::Missing)?;
-        let key = rustls::crypto::ring::sign::any_supported_type(&der)
-            .map_err(|_| ClientKeyError::Unsupported)?;
+        let key = tls::signing_key(&der).map_err(|_| ClientKeyError::Unsupported)?;
         let info = key.public_key().ok_or(ClientKeyError::Unsupported)?.to_vec();
         let mut public = public_jwk(key.as_ref(), &info).ok_or(ClientKeyError::Unsupported)?;
-        let hash = |algorithm, bytes: &[u8]| {
-            Value::from(URL_SAFE_NO_PAD.encode(digest::digest(algorithm, bytes)))
-        };
+        let encode = |hash: &[u8]| Value::from(URL_SAFE_NO_PAD.encode(hash));
         // Keycloak derives the same ID from a public key that is pasted into it.
-        public["kid"] = hash(&SHA256, &info);
+        public["kid"] = encode(&sha256::digest(&info));
         public["use"] = "sig".into();
         let certificates = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
         let certificates = certificates.map_err(|_| ClientKeyError::ForeignCertificate)?;
@@ -93,8 +90,8 @@ impl ClientKey {
         match own {
             // Entra ID and AD FS look up the registered certificate by a thumbprint.
             Some((der, _)) => {
-                public["x5t"] = hash(&SHA1_FOR_LEGACY_USE_ONLY, der);
-                public["x5t#S256"] = hash(&SHA256, der);
+                public["x5t"] = encode(&checksum::sha1_thumbprint(der));
+                public["x5t#S256"] = encode(&sha256::digest(der));
                 public["kid"] = public["x5t"].clone();
                 public["x5c"] = json!([STANDARD.encode(der)]);
             }

@@ -11,8 +11,8 @@ use openidconnect::core::CoreDeviceAuthorizationResponse;
 use openidconnect::{
     AsyncHttpClient, DeviceAuthorizationUrl, HttpRequest, HttpResponse, PkceCodeChallenge, Scope,
 };
+use peat_gateway_crypto::internal::sha256;
 use serde_json::json;
-use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 
 use super::client::{Method, typed_url};
@@ -75,7 +75,7 @@ impl Checker {
                 let identity = self.identify(metadata, &tokens, Grant::DeviceCode, now_ms).await?;
                 // The code is the single-use credential. ID tokens without a `jti` are identical if they are issued
                 // for the same person in the same second.
-                let proof_hash = Sha256::digest(format!("{url} {device_code}")).into();
+                let proof_hash = sha256::digest(format!("{url} {device_code}"));
                 Ok(PollResult::Done((Identity { proof_hash, ..identity }, Tokens::of(&tokens))))
             }
             Err(error) if error.has_code("authorization_pending") => Ok(PollResult::Pending),

@@ -1,14 +1,10 @@
 //! A provider's public keys, and signature verification.
-//!
-//! Verification uses `ring`, as TLS does, because enrollment verifies thousands of RSA signatures per second.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{AlgorithmFamily, DecodingKey, DecodingKeyKind};
-use ring::signature::{
-    self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
-};
+use peat_gateway_crypto::internal::signature::{Curve, Hash, RsaPadding, verify_curve, verify_rsa};
 use serde::Deserialize;
 use serde_json::Value;
 use x509_cert::Certificate;
@@ -20,15 +16,15 @@ use crate::Error;
 
 /// Maximum number of keys per provider; further ones are ignored. A token without a key ID is tried with each.
 const KEYS_MAX: usize = 64;
-/// Minimum size of an RSA modulus in bytes. `ring` rejects signatures of smaller keys.
+/// Minimum size of an RSA modulus in bytes. Signatures of smaller keys are rejected.
 const RSA_BYTES_MIN: usize = 256;
 
 /// An accepted algorithm. `none` and shared secrets are not accepted, because anyone could sign with a public
 /// key as the secret.
 #[derive(Clone, Copy)]
 pub(super) enum Algorithm {
-    Rsa(&'static RsaParameters),
-    Curve(AlgorithmFamily, &'static dyn VerificationAlgorithm),
+    Rsa(RsaPadding, Hash),
+    Curve(AlgorithmFamily, Curve),
 }
 
 impl Algorithm {
@@ -39,15 +35,15 @@ impl Algorithm {
             return Err(Error::Refused(why.to_owned()));
         }
         Ok(match text(&token.header, "alg").unwrap_or_default() {
-            "RS256" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
-            "RS384" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA384),
-            "RS512" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA512),
-            "PS256" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA256),
-            "PS384" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA384),
-            "PS512" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA512),
-            "ES256" => Self::Curve(AlgorithmFamily::Ec, &signature::ECDSA_P256_SHA256_FIXED),
-            "ES384" => Self::Curve(AlgorithmFamily::Ec, &signature::ECDSA_P384_SHA384_FIXED),
-            "EdDSA" | "Ed25519" => Self::Curve(AlgorithmFamily::Ed, &signature::ED25519),
+            "RS256" => Self::Rsa(RsaPadding::Pkcs1, Hash::Sha256),
+            "RS384" => Self::Rsa(RsaPadding::Pkcs1, Hash::Sha384),
+            "RS512" => Self::Rsa(RsaPadding::Pkcs1, Hash::Sha512),
+            "PS256" => Self::Rsa(RsaPadding::Pss, Hash::Sha256),
+            "PS384" => Self::Rsa(RsaPadding::Pss, Hash::Sha384),
+            "PS512" => Self::Rsa(RsaPadding::Pss, Hash::Sha512),
+            "ES256" => Self::Curve(AlgorithmFamily::Ec, Curve::P256),
+            "ES384" => Self::Curve(AlgorithmFamily::Ec, Curve::P384),
+            "EdDSA" | "Ed25519" => Self::Curve(AlgorithmFamily::Ed, Curve::Ed25519),
             other => {
                 return Err(Error::Refused(format!(
                     "the token's algorithm {} is not accepted: configure the provider to sign with RS256, PS256, ES256 or EdDSA",
@@ -110,15 +106,13 @@ impl Key {
         let message = token.signed.as_bytes();
         let signature = &token.signature;
         match (algorithm, self.public.kind()) {
-            (Algorithm::Rsa(parameters), DecodingKeyKind::RsaModulusExponent { n, e }) => {
+            (Algorithm::Rsa(padding, hash), DecodingKeyKind::RsaModulusExponent { n, e }) => {
                 // Some Java libraries put a sign byte before the modulus.
                 let n = n.strip_prefix(&[0]).unwrap_or(n);
-                let key = RsaPublicKeyComponents { n, e: e.as_slice() };
-                key.verify(parameters, message, signature).is_ok()
+                verify_rsa(padding, hash, n, e, message, signature)
             }
             (Algorithm::Curve(family, curve), DecodingKeyKind::SecretOrDer(point)) => {
-                family == self.public.family()
-                    && UnparsedPublicKey::new(curve, point).verify(message, signature).is_ok()
+                family == self.public.family() && verify_curve(curve, point, message, signature)
             }
             _ => false,
         }

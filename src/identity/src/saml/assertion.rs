@@ -1,7 +1,7 @@
 //! Validates a signed assertion as SAML profiles §4.1.4.3 requires, and extracts the identity.
 
+use peat_gateway_crypto::internal::sha256;
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use super::Settings;
 use super::assertion_error::AssertionError;
@@ -79,7 +79,7 @@ pub(super) fn identity(
     claims.insert("acr".to_owned(), json!(context_class(assertion)));
     // The hash includes the recipient, so that one organization's provider can't consume another's IDs.
     let id = assertion.attribute("ID").ok_or(AssertionError::NoId)?;
-    let proof_hash = Sha256::digest(["saml", expected.recipient, issuer, id].join("\0")).into();
+    let proof_hash = sha256::digest(["saml", expected.recipient, issuer, id].join("\0"));
     Ok(Identity { subject, name, groups, claims, proof_hash, valid_until_ms })
 }
 

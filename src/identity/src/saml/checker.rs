@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use peat_gateway_crypto::internal::sha256;
 use saml_rs::binding::xml_escape;
-use sha2::{Digest, Sha256};
 
 use super::keys::{self, Key};
 use super::xml::{BYTES_MAX, METADATA, POST_BINDING, PROTOCOL, SIGNATURE, timestamp};
@@ -196,6 +196,6 @@ impl Checker {
 
     fn source(&self) -> String {
         let url = self.settings.metadata_url.as_deref().unwrap_or_default();
-        hex::encode(Sha256::digest([url, &self.settings.metadata_xml].join("\0")))
+        hex::encode(sha256::digest([url, &self.settings.metadata_xml].join("\0")))
     }
 }

@@ -1,7 +1,7 @@
 //! The gateway's RSA keys for one provider.
 //!
-//! `ring` signs. OpenSSL generates keys and decrypts, which `ring` can't. The `rsa` crate must never get a
-//! private key, because its timing leaks the key (RUSTSEC-2023-0071).
+//! OpenSSL generates keys and decrypts, which the libraries of `peat-gateway-crypto` can't do safely. The `rsa` crate must
+//! never get a private key, because its timing leaks the key (RUSTSEC-2023-0071).
 
 use std::collections::BTreeMap;
 
@@ -15,8 +15,7 @@ use openssl::pkey::{PKey, Private};
 use openssl::rsa::Rsa;
 use openssl::x509::extension::{BasicConstraints, KeyUsage};
 use openssl::x509::{X509, X509Name};
-use ring::rand::SystemRandom;
-use ring::signature::{RSA_PKCS1_SHA256, RsaKeyPair};
+use peat_gateway_crypto::internal::signature::RsaSigner;
 use serde::{Deserialize, Serialize};
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
@@ -48,7 +47,7 @@ pub(super) struct Key {
     pub(super) certificate: String,
     pub(super) expires_at_ms: u64,
     pub(super) private: PKey<Private>,
-    signer: RsaKeyPair,
+    signer: RsaSigner,
 }
 
 /// Returns the secret that holds exactly the named keys. Keys in `secret` are kept, and the others are
@@ -101,7 +100,7 @@ pub(super) fn load(secret: &str, names: &[String]) -> Result<Vec<Key>, Error> {
             certificate: certificate.clone(),
             expires_at_ms: expiration_ms(certificate)?,
             private: PKey::private_key_from_pkcs8(&pkcs8).ok()?,
-            signer: RsaKeyPair::from_pkcs8(&pkcs8).ok()?,
+            signer: RsaSigner::from_pkcs8(&pkcs8)?,
         })
     };
     names.iter().map(|name| load(name).ok_or_else(unreadable)).collect()
@@ -110,10 +109,10 @@ pub(super) fn load(secret: &str, names: &[String]) -> Result<Vec<Key>, Error> {
 impl Key {
     /// Returns the RSA-SHA256 signature of a message, in base64.
     pub(super) fn sign(&self, message: &str) -> Result<String, Error> {
-        let mut signature = vec![0; self.signer.public().modulus_len()];
-        self.signer
-            .sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), message.as_bytes(), &mut signature)
-            .map_err(|_| Error::Unavailable("failed to sign the SAML request".to_owned()))?;
+        let signature = self
+            .signer
+            .sign(message.as_bytes())
+            .ok_or_else(|| Error::Unavailable("failed to sign the SAML request".to_owned()))?;
         Ok(STANDARD.encode(signature))
     }
 

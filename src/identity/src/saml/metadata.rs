@@ -2,9 +2,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use peat_gateway_crypto::internal::sha256;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 use x509_cert::Certificate;
 use x509_cert::der::Decode;
 
@@ -101,7 +101,7 @@ impl Metadata {
     /// Describes the metadata by the SHA-256 fingerprints of its certificates, for the audit log.
     pub fn summary(&self) -> String {
         let fingerprint = |certificate: &String| {
-            hex::encode(&Sha256::digest(STANDARD.decode(certificate).unwrap_or_default())[..8])
+            hex::encode(&sha256::digest(STANDARD.decode(certificate).unwrap_or_default())[..8])
         };
         let all: Vec<_> = self.certificates.iter().map(fingerprint).collect();
         format!("fetched SAML metadata with the signing certificates {}", all.join(", "))

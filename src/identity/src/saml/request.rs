@@ -5,9 +5,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use peat_gateway_crypto::internal::sha256;
 use reqwest::Url;
 use saml_rs::binding::deflate_raw_encode;
-use sha2::{Digest, Sha256};
 
 use super::keys::Key;
 use super::signature::{ENVELOPED, EXCLUSIVE, RSA_SHA256, SHA256};
@@ -126,7 +126,7 @@ fn enveloped_signature(key: &Key, id: &str, request: &str) -> Result<String, Err
         method("Transform", ENVELOPED),
         method("Transform", EXCLUSIVE),
         method("DigestMethod", SHA256),
-        STANDARD.encode(Sha256::digest(canonical(request))),
+        STANDARD.encode(sha256::digest(canonical(request))),
     );
     Ok(format!(
         "<ds:Signature xmlns:ds=\"{SIGNATURE}\">{signed_info}<ds:SignatureValue>{}</ds:SignatureValue>\

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sha2::{Digest, Sha256};
+use peat_gateway_crypto::internal::sha256;
 
 use super::{Keyring, Ring};
 use crate::cache::{DATA_KEY_AGE_MAX, DataKey, Id};
@@ -93,10 +93,10 @@ impl Keyring {
 }
 
 fn id(key: &Key, binding: &Binding<'_>, wrapped_key: &[u8]) -> Id {
-    let mut hasher = Sha256::new();
+    let mut hasher = sha256::Hasher::new();
     for part in [key.name.as_bytes(), &binding.bytes(), wrapped_key] {
         hasher.update((part.len() as u64).to_be_bytes());
         hasher.update(part);
     }
-    hasher.finalize().into()
+    hasher.finish()
 }

@@ -18,12 +18,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use peat_gateway_crypto::internal::aead;
 use peat_gateway_host::problems::{Problem, ProblemKind};
 use prometheus::Registry;
 use zeroize::Zeroizing;
 
 use super::cache::{DATA_KEY_AGE_MAX, DataKeys};
-use super::envelope::{Envelope, NONCE_BYTES, Wrapped};
+use super::envelope::{Envelope, Wrapped};
 use super::guard::{Guard, Metrics};
 use super::key::{Key, PLAINTEXT, Provider, name_of};
 #[cfg(feature = "aws-kms")]
@@ -266,14 +267,13 @@ impl Keyring {
         }
         let fresh = key.fresh(binding).await;
         let (data_key, wrapped_key) = fresh.map_err(|error| self.key_error(binding, error))?;
-        let mut nonce = [0; NONCE_BYTES];
-        getrandom::fill(&mut nonce).map_err(|error| KeyError::Unavailable(error.to_string()))?;
         let wrapped = Wrapped {
             provider: key.provider().envelope_byte,
             key_id: key.id().as_bytes(),
             wrapped_key: &wrapped_key,
         };
-        let sealed = Envelope::seal(&wrapped, &data_key, &nonce, &binding.bytes(), secret);
+        let sealed = Envelope::seal(&wrapped, &data_key, &binding.bytes(), secret, aead::encrypt)
+            .map_err(|error| KeyError::Unavailable(error.to_string()))?;
         self.keep(key, binding, &wrapped_key, data_key);
         Ok(sealed)
     }

@@ -1,6 +1,6 @@
 //! Creates new versions of keys, and moves secrets to the active key.
 
-use subtle::ConstantTimeEq;
+use peat_gateway_crypto::internal::constant_time;
 
 use super::{Keyring, decrypt_error, sealed_with};
 use crate::cache::DATA_KEY_AGE_MAX;
@@ -60,7 +60,7 @@ impl Keyring {
             ..parsed
         };
         let again = to.unwrap(binding, &rewrapped).await.map_err(error)?;
-        if !bool::from(again.as_slice().ct_eq(data_key.as_slice())) {
+        if !constant_time::equal(again.as_slice(), data_key.as_slice()) {
             return Err(decrypt_error(binding, Fault::Commitment.to_string()));
         }
         self.keep(to, binding, &wrapped_key, again);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use iroh::endpoint::{Connection, ConnectionError, QuicTransportConfig, presets};
 use iroh::{Endpoint, EndpointAddr, EndpointId, RelayMode, SecretKey, TransportAddr};
+use peat_gateway_crypto::internal::tls;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::admission::{self, NoResponse};
@@ -80,7 +81,8 @@ impl MeshEndpoint {
         transport: QuicTransportConfig,
     ) -> Result<Self, BindError> {
         let failed = |source: Box<dyn Error + Send + Sync>| BindError { address: bind, source };
-        let mut builder = Endpoint::builder(presets::Minimal)
+        let mut builder = Endpoint::builder(presets::Empty)
+            .crypto_provider(tls::mesh_provider())
             .relay_mode(RelayMode::Disabled)
             .clear_address_lookup()
             .clear_ip_transports()

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use automerge::{Change, ChangeHash};
 use peat_gateway_cdc::unwrap::wrapping_of;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_materialized::State;
 use peat_gateway_materialized::internal::chunks;
 use peat_gateway_mesh::{json, patches, value_wrapper};
@@ -11,7 +12,6 @@ use peat_gateway_state::codec;
 use peat_gateway_state::command::{EventBody, NewEvent};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{Divergence, Images, Wrapping};
-use sha2::{Digest, Sha256};
 
 /// An event's overhead in a command, besides its bytes and patches: hashes, actor and framing.
 const EVENT_BYTES_FIXED: usize = 192;
@@ -161,11 +161,11 @@ pub(crate) fn of_tombstone(change_hash: Hash32, deleted_by: String) -> NewEvent 
 pub(crate) fn snapshot_hash(heads: &[ChangeHash]) -> Hash32 {
     let mut sorted = heads.to_vec();
     sorted.sort_unstable();
-    let mut hasher = Sha256::new();
+    let mut hasher = sha256::Hasher::new();
     for head in sorted {
         hasher.update(head.0);
     }
-    Hash32(hasher.finalize().into())
+    Hash32(hasher.finish())
 }
 
 /// Returns the change hash for the snapshot of a version. `may_repeat` is set if it may already have had an event.
@@ -176,7 +176,7 @@ pub(crate) fn version_hash(heads: &[ChangeHash], may_repeat: bool) -> Hash32 {
 /// Returns a unique change hash, for an event whose heads may match an earlier event's, such as a revert to
 /// an earlier version. `apply` and consumers would drop an event with a duplicate ID.
 pub(crate) fn unique_hash() -> Hash32 {
-    Hash32(Sha256::digest(ulid::Ulid::generate().to_bytes()).into())
+    Hash32(sha256::digest(ulid::Ulid::generate().to_bytes()))
 }
 
 /// Returns hashes as the state stores them.
@@ -188,7 +188,7 @@ pub(crate) fn sorted(hashes: &[ChangeHash]) -> Vec<Hash32> {
 
 /// Returns the change hash for a tombstone's event: the SHA-256 of the payload.
 pub(crate) fn tombstone_hash(payload: &[u8]) -> Hash32 {
-    Hash32(Sha256::digest(payload).into())
+    Hash32(sha256::digest(payload))
 }
 
 /// Returns an upper estimate of an event's size in a command.

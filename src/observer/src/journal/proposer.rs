@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_cluster::ProposeError;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_host::internal::spawn_blocking;
 use peat_gateway_state::command::{PART_BYTES_MAX, StagePart};
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::space::ReadError;
 use peat_gateway_state::{Command, Outcome, Rejection, RejectionKind};
-use sha2::{Digest, Sha256};
 use tokio::task::JoinError;
 
 use super::Journal;
@@ -81,7 +81,7 @@ impl<J: Journal> Proposer<J> {
         document: &DocumentKey,
         bytes: &[u8],
     ) -> Result<Result<(Hash32, u32), Rejection>, RestartRequired> {
-        let id = Hash32(Sha256::digest(bytes).into());
+        let id = Hash32(sha256::digest(bytes));
         let mut parts = 0;
         for chunk in bytes.chunks(PART_BYTES_MAX) {
             let command = Command::StagePart(StagePart {

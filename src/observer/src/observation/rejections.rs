@@ -1,12 +1,12 @@
 //! Rejects a document's changes, from one link or from all links, and records the resulting gaps.
 
 use peat_gateway_control::completeness::GapReason;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_materialized::internal::chunks::ChunkError;
 use peat_gateway_mesh::json::JSON_DEPTH_MAX;
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{DOCUMENT_KEY_BYTES_MAX, DocumentKey};
 use peat_gateway_state::space::ReadError;
-use sha2::{Digest, Sha256};
 
 use super::{Observation, nesting};
 use crate::document::limits::ApplyError;
@@ -235,7 +235,7 @@ fn abbreviate(key: &str) -> String {
         return key.to_owned();
     }
     let prefix: String = key.chars().take(KEY_PREFIX_CHARS).collect();
-    format!("{prefix}…{}", hex::encode(&Sha256::digest(key)[..4]))
+    format!("{prefix}…{}", hex::encode(&sha256::digest(key)[..4]))
 }
 
 /// Distinguishes size limits from other failures.

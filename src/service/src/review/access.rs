@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_api_types::UsedFor;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::command::{
     ChangeDirectory, CreateApiToken, DirectoryChange, PutProvider, RotateApiToken,
 };
@@ -10,7 +11,6 @@ use peat_gateway_state::internal::quoted;
 use peat_gateway_state::record::{ApiToken, Grant, Grantee, Identity, Provider, Role};
 use peat_gateway_state::{Reader, query};
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 
 use crate::provider::Definition;
 use crate::{Caller, Error, Operation, Resource};
@@ -158,7 +158,7 @@ fn shown(value: &Value) -> String {
     match value {
         // Hashing the text itself lets the approver compare it with the file that it came from.
         Value::String(file) if file.len() >= FILE_BYTES_MIN => {
-            format!("sha256:{}", hex::encode(Sha256::digest(file)))
+            format!("sha256:{}", hex::encode(sha256::digest(file)))
         }
         Value::Array(items) => {
             format!("[{}]", items.iter().map(shown).collect::<Vec<_>>().join(","))

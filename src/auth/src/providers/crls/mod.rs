@@ -13,13 +13,13 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_identity::certificate::{Checker, CrlBudget, CrlStatus, CrlStore, ImportedCrl};
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::Provider;
-use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -229,7 +229,7 @@ impl Providers {
 
 /// Names a provider's store. A later provider with the same name gets another one.
 fn store_key(provider: &Provider) -> String {
-    hex::encode(&Sha256::digest(format!("{} {}", provider.name, provider.created_at))[..16])
+    hex::encode(&sha256::digest(format!("{} {}", provider.name, provider.created_at))[..16])
 }
 
 fn imports_by_store(providers: &[Arc<CachedProvider>]) -> HashMap<String, &[ImportedCrl]> {

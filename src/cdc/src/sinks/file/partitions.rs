@@ -17,8 +17,8 @@ use flate2::write::GzEncoder;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
 use peat_gateway_api_types::{FileSink, Partitioning, SinkOptions};
+use peat_gateway_crypto::internal::sha256;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use sha2::{Digest, Sha256};
 use time::OffsetDateTime;
 
 use crate::sinks::event_log::fingerprint;
@@ -136,14 +136,14 @@ fn objects(batch: &[Delivery], by_collection: bool) -> io::Result<Vec<(String, V
         folders.entry((collection, event.observed_at / 86_400_000)).or_default().push(event);
     }
     let object = |((collection, _), events): ((Option<&str>, u64), Vec<&Delivery>)| {
-        let mut digest = Sha256::new();
+        let mut digest = sha256::Hasher::new();
         let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
         for part in events.iter().flat_map(|event| [&event.body[..], b"\n"]) {
             digest.update(part);
             encoder.write_all(part)?;
         }
         let first = events[0];
-        let digest = hex::encode(&digest.finalize()[..8]);
+        let digest = hex::encode(&digest.finish()[..8]);
         let time = OffsetDateTime::from_unix_timestamp((first.observed_at / 1000).cast_signed());
         let folder = collection.map(folder).unwrap_or_default();
         let date = time.unwrap_or(OffsetDateTime::UNIX_EPOCH).date();

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::command::RepairFrom;
 use peat_gateway_state::record::CHECKPOINT_BYTES_MAX;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
 use super::topic::{Template, Topic};
 use crate::sinks::{Failure, Loss};
@@ -175,7 +175,7 @@ impl Ledger {
 
 /// Returns a short text of fixed length that identifies `text`.
 fn digest(text: &str) -> String {
-    hex::encode(&Sha256::digest(text)[..8])
+    hex::encode(&sha256::digest(text)[..8])
 }
 
 fn json(value: &impl Serialize) -> String {

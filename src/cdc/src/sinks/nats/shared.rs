@@ -2,6 +2,7 @@
 
 use async_nats::Client;
 use async_nats::jetstream::Context;
+use peat_gateway_crypto::internal::tls;
 
 use super::NatsSink;
 use super::connection::{self, Connection};
@@ -30,7 +31,7 @@ impl NatsConnection {
         domain: Option<&str>,
         credentials: SinkCredentials,
     ) -> Result<Self, String> {
-        rustls::crypto::ring::default_provider().install_default().ok();
+        tls::install_provider();
         let mut sink =
             NatsSink { subject_prefix: String::new(), url: url.to_owned(), cloudevents: false };
         let mut credentials = Some(credentials);

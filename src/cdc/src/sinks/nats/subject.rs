@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use sha2::{Digest, Sha256};
 
 use super::target::Target;
 
@@ -34,7 +34,7 @@ pub(super) fn stream_name(target: &Target) -> String {
 /// `a-b` with prefix `c` and `a` with prefix `b-c`, but remains preferred because consumers refer to their
 /// streams by it.
 pub(super) fn unique_stream_name(target: &Target) -> String {
-    let digest = Sha256::digest(wildcard(target));
+    let digest = sha256::digest(wildcard(target));
     format!("peat-gw-cdc_{}_{}", target.org, hex::encode(&digest[..8]))
 }
 

@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use peat_gateway_crypto::internal::tls;
 use peat_gateway_host::causes::chain;
 use peat_gateway_net::guard::{Guard, ResolveError};
 use rustls::version::{TLS12, TLS13};
@@ -300,7 +301,7 @@ fn tls_settings(
     certificates: &Tls,
     mode: SslMode,
 ) -> Result<ClientConfig, Invalid> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = tls::provider();
     let bundle = certificates.ca_bundle().filter(|_| !parameters.is("sslrootcert", "system"));
     let verifier = Verifier::new(
         provider.signature_verification_algorithms,

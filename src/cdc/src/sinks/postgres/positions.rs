@@ -14,8 +14,8 @@
 
 use std::collections::BTreeMap;
 
+use peat_gateway_crypto::internal::sha256;
 use serde_json::json;
-use sha2::{Digest, Sha256};
 
 use super::sql::{Sql, column};
 use crate::sinks::Failure;
@@ -102,6 +102,6 @@ pub(super) fn random_token() -> i64 {
 
 /// Returns the token for a lineage.
 pub(super) fn lineage_token(lineage: &str) -> i64 {
-    let digest = Sha256::digest(lineage);
+    let digest = sha256::digest(lineage);
     digest.iter().take(8).fold(0, |token, byte| (token << 8) | i64::from(*byte)) | i64::MIN
 }

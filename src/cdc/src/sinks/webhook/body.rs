@@ -1,8 +1,8 @@
 //! Builds the body of a webhook request in each format.
 
 use bytes::Bytes;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::ids::OrgId;
-use sha2::{Digest, Sha256};
 
 use super::config::{WebhookFormat, WebhookSink};
 use crate::sinks::{Delivery, cloudevents};
@@ -46,11 +46,10 @@ impl Body {
                 bytes: object(event),
             };
         }
-        let ids =
-            events.iter().fold(Sha256::new(), |ids, event| ids.chain_update(event.event_id.0));
+        let ids = sha256::digest_parts(events.iter().map(|event| event.event_id.0));
         let objects: Vec<Bytes> = events.iter().map(object).collect();
         Self {
-            id: hex::encode(ids.finalize()),
+            id: hex::encode(ids),
             content_type: if is_structured { "application/cloudevents-batch+json" } else { JSON },
             headers: Vec::new(),
             bytes: [&b"["[..], &objects.join(&b','), b"]"].concat().into(),

@@ -2,8 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hmac::{Hmac, KeyInit, Mac};
-use sha2::Sha256;
+use peat_gateway_crypto::internal::{mac, random};
 use zeroize::Zeroizing;
 
 use crate::sinks::Invalid;
@@ -20,9 +19,9 @@ const GENERATED_KEY_BYTES: usize = 32;
 ///
 /// # Errors
 /// The operating system's random number generator failed.
-pub fn generate_signing_secret() -> Result<SecretText, getrandom::Error> {
+pub fn generate_signing_secret() -> Result<SecretText, random::Error> {
     let mut bytes = Zeroizing::new([0; GENERATED_KEY_BYTES]);
-    getrandom::fill(bytes.as_mut_slice())?;
+    random::fill(bytes.as_mut_slice())?;
     let encoded = Zeroizing::new(STANDARD.encode(bytes.as_slice()));
     Ok(SecretText::new(format!("{PREFIX}{}", *encoded)))
 }
@@ -51,15 +50,11 @@ pub(super) fn sign(
     timestamp: u64,
     body: &[u8],
 ) -> String {
+    let prefix = format!("{id}.{timestamp}.");
     let signatures: Vec<String> = secrets
         .iter()
-        .map(|secret| {
-            let mut mac =
-                Hmac::<Sha256>::new_from_slice(secret).expect("HMAC accepts keys of any length");
-            mac.update(format!("{id}.{timestamp}.").as_bytes());
-            mac.update(body);
-            format!("v1,{}", STANDARD.encode(mac.finalize().into_bytes()))
-        })
+        .map(|secret| mac::sign(secret, &[prefix.as_bytes(), body]))
+        .map(|tag| format!("v1,{}", STANDARD.encode(tag)))
         .collect();
     signatures.join(" ")
 }

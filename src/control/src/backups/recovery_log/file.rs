@@ -3,8 +3,8 @@
 use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 
-use ed25519_dalek::{SIGNATURE_LENGTH, Signature, Signer as _, SigningKey};
 use peat_gateway_backup::internal::SideFiles;
+use peat_gateway_crypto::internal::ed25519;
 use peat_gateway_keys::stream::{Decryptor, Encryptor, Header};
 use peat_gateway_keys::{KeyError, Keyring};
 use peat_gateway_state::internal::{RecoveryLog as Content, expected_log};
@@ -117,12 +117,12 @@ pub(super) async fn seal(
     content: &Content,
     keyring: &Keyring,
     seal_domain: [u8; 16],
-    key: &SigningKey,
+    key: &ed25519::KeyPair,
 ) -> Result<Vec<u8>, Error> {
     let (header, stream_key) = Header::generate(keyring, seal_domain).await.map_err(unavailable)?;
     let encoded = codec::encode(content);
     let mut sealed = Vec::new();
-    let signature = key.sign(&[CONTEXT, &encoded].concat()).to_bytes();
+    let signature = key.sign(&[CONTEXT, &encoded].concat());
     let mut encryptor =
         Encryptor::new(&mut sealed, &header, stream_key).map_err(Error::internal)?;
     let written = encryptor.write_all(&signature).and_then(|()| encryptor.write_all(&encoded));
@@ -136,7 +136,7 @@ pub(super) async fn seal(
 pub(super) async fn open(
     mut sealed: &[u8],
     keyring: &Keyring,
-    key: Option<&SigningKey>,
+    key: Option<&ed25519::KeyPair>,
 ) -> Result<Result<Content, Unreadable>, Error> {
     let header = match Header::read(&mut sealed) {
         Ok(header) => header,
@@ -149,15 +149,16 @@ pub(super) async fn open(
     }
 }
 
-fn verify(mut decrypted: impl Read, key: Option<&SigningKey>) -> Result<Content, Unreadable> {
+fn verify(mut decrypted: impl Read, key: Option<&ed25519::KeyPair>) -> Result<Content, Unreadable> {
     let mut plain = Vec::new();
     decrypted.read_to_end(&mut plain)?;
     let (signature, encoded) =
-        plain.split_first_chunk::<SIGNATURE_LENGTH>().ok_or(Unreadable::Unsigned)?;
+        plain.split_first_chunk::<{ ed25519::SIGNATURE_BYTES }>().ok_or(Unreadable::Unsigned)?;
     if let Some(key) = key {
         let signed = [CONTEXT, encoded].concat();
-        key.verify_strict(&signed, &Signature::from_bytes(signature))
-            .map_err(|_| Unreadable::WrongSignature)?;
+        if !ed25519::verify(&key.public_key(), &signed, signature) {
+            return Err(Unreadable::WrongSignature);
+        }
     }
     Ok(codec::decode_exact(encoded)?)
 }
@@ -200,7 +201,7 @@ mod tests {
     async fn file_opens_only_unchanged_and_with_both_keys() {
         let [keyring, other_keyring] =
             [1, 2].map(|byte| Keyring::local(Kek::from_bytes(&[byte; 32])));
-        let [key, other_key] = [3, 4].map(|byte| SigningKey::from_bytes(&[byte; 32]));
+        let [key, other_key] = [3, 4].map(|byte| ed25519::KeyPair::from_seed(&[byte; 32]));
         let content = Content { cluster_id: *b"readable-cluster", ..Content::default() };
         let sealed = seal(&content, &keyring, [5; 16], &key).await.unwrap();
         assert!(!sealed.windows(8).any(|window| window == b"readable"));

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use peat_gateway_backup::internal::SideFile;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::internal::{
     ChangeRecovery, RECOVERY_LOG_FROM, RecoveryFact, RecoveryLog as Content, RecoveryRecord,
     Sighting, is_held, lacks_record, recovery_destinations, recovery_records, restore_state,
 };
 use peat_gateway_state::{Reader, query};
-use sha2::{Digest as _, Sha256};
 
 use super::file::{self, Horizon, REWRITE_INTERVAL_MS};
 use super::missing::{Source, is_missing};
@@ -209,7 +209,7 @@ impl Writer {
         let horizon = Horizon::read(checkpoints.store.read_local().await?.reader())?;
         if self.written.is_none() && !horizon.covers(modified_at, &reason) {
             // It may be the only copy of what a rolled-back disk lacks. The replay keeps trying it, and reports it.
-            let digest = format!("{:.16}", hex::encode(Sha256::digest(&sealed)));
+            let digest = format!("{:.16}", hex::encode(sha256::digest(&sealed)));
             self.store(file::name(prefix, cluster_id, &digest), sealed).await?;
         }
         tracing::warn!(target: LOG_TARGET, %reason, "replacing this node's unreadable recovery log");

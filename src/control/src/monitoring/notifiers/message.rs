@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use peat_gateway_cdc::internal::Message;
 use peat_gateway_cdc::sinks::Delivery;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
 use peat_gateway_state::record::{Notification, NotifiedProblem, Notifier, NotifierFormat};
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 /// Maximum number of problems of one kind that a chat message lists.
 const LINES_PER_KIND_MAX: usize = 5;
@@ -87,7 +87,7 @@ fn encode(
 ) -> Delivery {
     let owner = chain_name(notifier.org_id.as_ref());
     let Notification { index, at, raised, resolved, .. } = notification;
-    let id = Hash32(Sha256::digest(format!("{owner}/{}/{index}/{at}{part}", notifier.name)).into());
+    let id = Hash32(sha256::digest(format!("{owner}/{}/{index}/{at}{part}", notifier.name)));
     let mut body = match notifier.settings.format {
         NotifierFormat::Slack => json!({ "text": chat_text(notifier, kind, notification) }),
         _ => json!({

@@ -5,6 +5,7 @@ use peat_gateway_api_types::{
     ImportedRule, ImportedToken, Rights, RuleCondition,
 };
 use peat_gateway_config::Secret;
+use peat_gateway_crypto::internal::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::Command;
 use peat_gateway_state::command::{
@@ -17,7 +18,6 @@ use peat_gateway_state::record::{
     AuditDetail, ImportKey, ImportSource, RuleGrant, RuleTerms, Tier, TokenUsage, imported_token_id,
 };
 use serde_json::json;
-use sha2::{Digest, Sha256};
 
 use super::Imports;
 use crate::organizations::with_defaults;
@@ -125,7 +125,7 @@ pub(super) fn digest(record: &ImportRecord) -> Option<Hash32> {
         ImportRecord::Provider(given) => json!([given.enabled]),
         _ => return None,
     };
-    Some(Hash32(Sha256::digest(fields.to_string()).into()))
+    Some(Hash32(sha256::digest(fields.to_string())))
 }
 
 /// Returns a token's uses and revocation, or `None` for another record.

@@ -9,7 +9,7 @@
 
 use std::io;
 
-use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN, digest};
+use peat_gateway_crypto::internal::sha256;
 use serde::{Deserialize, Serialize};
 
 use super::Blob;
@@ -43,14 +43,14 @@ pub(in crate::certificate) struct Header {
 /// Writes an index.
 pub(super) struct Writer {
     blob: Blob,
-    checksum: Context,
+    checksum: sha256::Hasher,
     run: Vec<u128>,
     pub(super) entries: u64,
 }
 
 impl Writer {
     pub(super) fn new(blob: Blob) -> Self {
-        Self { blob, checksum: Context::new(&SHA256), run: Vec::new(), entries: 0 }
+        Self { blob, checksum: sha256::Hasher::new(), run: Vec::new(), entries: 0 }
     }
 
     pub(super) fn add(&mut self, serial: &[u8], is_on_hold: bool) -> io::Result<()> {
@@ -66,7 +66,7 @@ impl Writer {
         self.write(&header)?;
         self.write(&u32::try_from(header.len()).map_err(io::Error::other)?.to_be_bytes())?;
         let checksum = self.checksum.finish();
-        self.blob.append(checksum.as_ref())?;
+        self.blob.append(&checksum)?;
         self.blob.sync()?;
         Ok((hex::encode(checksum), self.blob))
     }
@@ -91,7 +91,7 @@ fn key(mut serial: &[u8]) -> u128 {
     let mut bytes = [0; KEY_BYTES];
     match serial.len() {
         length @ ..KEY_BYTES => bytes[KEY_BYTES - length..].copy_from_slice(serial),
-        _ => bytes.copy_from_slice(&digest(&SHA256, serial).as_ref()[..KEY_BYTES]),
+        _ => bytes.copy_from_slice(&sha256::digest(serial)[..KEY_BYTES]),
     }
     u128::from_be_bytes(bytes) << 1
 }
@@ -125,9 +125,9 @@ pub(super) fn find(blob: &Blob, entries: u64, serial: &[u8]) -> io::Result<Statu
 pub(super) fn verify(blob: &Blob) -> io::Result<(String, Header)> {
     let corrupt = || io::Error::other("the index is corrupt");
     let mut length = [0; 4];
-    let mut stored = [0; SHA256_OUTPUT_LEN];
+    let mut stored = [0; sha256::DIGEST_BYTES];
     let checked = blob.length().checked_sub(stored.len() as u64).ok_or_else(corrupt)?;
-    let mut checksum = Context::new(&SHA256);
+    let mut checksum = sha256::Hasher::new();
     let mut offset = 0;
     let mut buffer = Vec::new();
     while offset < checked {
@@ -137,7 +137,7 @@ pub(super) fn verify(blob: &Blob) -> io::Result<(String, Header)> {
         offset += READ_BYTES;
     }
     blob.read_at(&mut stored, checked)?;
-    let header_end = checked.checked_sub(4).filter(|_| checksum.finish().as_ref() == stored);
+    let header_end = checked.checked_sub(4).filter(|_| checksum.finish() == stored);
     let header_end = header_end.ok_or_else(corrupt)?;
     blob.read_at(&mut length, header_end)?;
     let length = u64::from(u32::from_be_bytes(length));

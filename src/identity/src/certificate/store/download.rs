@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ring::digest::{SHA256, digest};
+use peat_gateway_crypto::internal::sha256;
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
@@ -256,7 +256,7 @@ impl SourceState {
 }
 
 fn file_name(url: &str) -> String {
-    format!("url-{}.idx", hex::encode(digest(&SHA256, url.as_bytes())))
+    format!("url-{}.idx", hex::encode(sha256::digest(url)))
 }
 
 fn elapsed_ms(since: Instant) -> u64 {

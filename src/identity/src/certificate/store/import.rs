@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ring::digest::{SHA256, digest};
+use peat_gateway_crypto::internal::sha256;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
@@ -42,7 +42,7 @@ impl ImportedCrl {
     pub const MAX: usize = 128;
 
     fn of(list: &Crl) -> Self {
-        let hash = |scope: &String| hex::encode(digest(&SHA256, scope.as_bytes()));
+        let hash = |scope: &String| hex::encode(sha256::digest(scope));
         Self {
             id: list.id.clone(),
             issuer: list.issuer.fields.subject.to_string(),

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use ring::digest::{SHA256, digest};
+use peat_gateway_crypto::internal::sha256;
 use serde::{Deserialize, Serialize};
 
 use crate::certificate::x509::ParsedCertificate;
@@ -75,7 +75,7 @@ impl Ledger {
 
 fn key(certificate: &ParsedCertificate, issuer: &ParsedCertificate) -> String {
     let named = [issuer.ca_id().as_bytes(), certificate.fields.serial_number.as_bytes()].concat();
-    hex::encode(&digest(&SHA256, &named).as_ref()[..16])
+    hex::encode(&sha256::digest(named)[..16])
 }
 
 fn merge<T: Ord + Clone>(

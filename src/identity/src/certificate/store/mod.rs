@@ -21,7 +21,7 @@ pub(super) use download::{Downloader, SourceState};
 pub use import::ImportedCrl;
 pub use ledger::Ledger;
 pub(super) use ledger::PERMANENT;
-use ring::digest::{SHA256, digest};
+use peat_gateway_crypto::internal::sha256;
 use tokio::sync::mpsc;
 
 use self::download::Source;
@@ -123,7 +123,7 @@ impl CrlStore {
     /// Returns a hash that is equal on nodes whose ledgers are equal.
     pub fn ledger_hash(&self) -> String {
         let State { ledger, ledger_hash, .. } = &mut *self.state();
-        let hash = || hex::encode(digest(&SHA256, &serde_json::to_vec(ledger).unwrap_or_default()));
+        let hash = || hex::encode(sha256::digest(serde_json::to_vec(ledger).unwrap_or_default()));
         ledger_hash.get_or_insert_with(hash).clone()
     }
 

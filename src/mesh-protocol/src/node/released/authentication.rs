@@ -5,6 +5,7 @@ use std::error::Error;
 use std::io;
 
 use iroh::endpoint::Connection;
+use peat_gateway_crypto::internal::random;
 use tokio::time::timeout;
 
 use crate::dialect::Dialect;
@@ -48,7 +49,7 @@ pub(super) async fn accept(
         Dialect::Unversioned | Dialect::Keyless => {}
     }
     let mut nonce = [0; NONCE_BYTES];
-    getrandom::fill(&mut nonce).map_err(HandshakeError::NoRandomness)?;
+    random::fill(&mut nonce).map_err(HandshakeError::NoRandomness)?;
     let challenge = Challenge { formation_id: key.formation_id().to_owned(), nonce }.encode();
     let has_lengths = dialect != Dialect::Named;
     if has_lengths {

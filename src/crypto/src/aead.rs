@@ -1,0 +1,95 @@
+//! AES-256-GCM (NIST SP 800-38D). `context` is the additional authenticated data, and a ciphertext ends with its tag.
+
+use aes_gcm::aead::{Aead, AeadInOut, KeyInit, Payload};
+use aes_gcm::{Aes256Gcm, Nonce};
+use zeroize::Zeroizing;
+
+use crate::random;
+
+/// Length of a key, in bytes.
+pub const KEY_BYTES: usize = 32;
+/// Length of a nonce, in bytes.
+pub const NONCE_BYTES: usize = 12;
+/// Length of an authentication tag, in bytes.
+pub const TAG_BYTES: usize = 16;
+
+/// The result of [`encrypt`]. Decryption needs both fields.
+pub struct Encrypted {
+    /// The nonce that was chosen.
+    pub nonce: [u8; NONCE_BYTES],
+    /// The ciphertext with its tag.
+    pub ciphertext: Vec<u8>,
+}
+
+/// Encrypts with a random nonce. A key may encrypt at most 2³² messages this way.
+///
+/// # Errors
+/// The random number generator failed.
+///
+/// # Panics
+/// If the plaintext exceeds GCM's limit of 64 GiB.
+pub fn encrypt(
+    key: &[u8; KEY_BYTES],
+    plaintext: &[u8],
+    context: &[u8],
+) -> Result<Encrypted, random::Error> {
+    let mut nonce = [0; NONCE_BYTES];
+    random::fill(&mut nonce)?;
+    Ok(Encrypted { nonce, ciphertext: encrypt_with(key, &nonce, plaintext, context) })
+}
+
+/// Encrypts one chunk of a stream whose format doesn't store nonces. Everything else uses [`encrypt`].
+///
+/// The caller must never use a nonce twice with one key: that reveals plaintext, and allows forgeries.
+///
+/// # Panics
+/// If the plaintext exceeds GCM's limit of 64 GiB.
+pub fn encrypt_with_counter_nonce(
+    key: &[u8; KEY_BYTES],
+    nonce: &[u8; NONCE_BYTES],
+    plaintext: &[u8],
+    context: &[u8],
+) -> Vec<u8> {
+    encrypt_with(key, nonce, plaintext, context)
+}
+
+fn encrypt_with(
+    key: &[u8; KEY_BYTES],
+    nonce: &[u8; NONCE_BYTES],
+    plaintext: &[u8],
+    context: &[u8],
+) -> Vec<u8> {
+    Aes256Gcm::new(key.into())
+        .encrypt(&Nonce::from(*nonce), Payload { msg: plaintext, aad: context })
+        .expect("secrets and chunks are far below GCM's size limit")
+}
+
+/// Decrypts a secret. Returns `None` if authentication fails.
+pub fn decrypt(
+    key: &[u8; KEY_BYTES],
+    nonce: &[u8; NONCE_BYTES],
+    ciphertext: &[u8],
+    context: &[u8],
+) -> Option<Zeroizing<Vec<u8>>> {
+    // Decrypt in place, so that no plaintext is left in a buffer that isn't zeroized.
+    let mut buffer = Zeroizing::new(ciphertext.to_vec());
+    Aes256Gcm::new(key.into())
+        .decrypt_in_place(&Nonce::from(*nonce), context, &mut *buffer)
+        .ok()?;
+    Some(buffer)
+}
+
+/// A key that is expanded once, to decrypt many values that applications encrypted.
+pub struct DecryptionKey(Aes256Gcm);
+
+impl DecryptionKey {
+    /// Returns `None` unless the key has [`KEY_BYTES`] bytes.
+    pub fn new(key: &[u8]) -> Option<Self> {
+        Aes256Gcm::new_from_slice(key).ok().map(Self)
+    }
+
+    /// Decrypts a value that has no context. Returns `None` if authentication fails.
+    pub fn decrypt(&self, nonce: &[u8; NONCE_BYTES], ciphertext: &[u8]) -> Option<Vec<u8>> {
+        self.0.decrypt(&Nonce::from(*nonce), ciphertext).ok()
+    }
+}
