@@ -5,6 +5,7 @@ mod error;
 mod fields;
 mod history;
 mod observed;
+mod pace;
 mod past;
 pub mod query;
 mod replay;
@@ -12,6 +13,11 @@ mod replay;
 mod tests;
 mod timeline;
 mod versions;
+
+/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
+pub mod internal {
+    pub use super::query::turn::{Turn, YieldPoint};
+}
 
 use automerge::{ChangeHash, ReadDoc};
 use peat_gateway_api_types::DocumentView;
@@ -24,6 +30,7 @@ use serde_json::value::RawValue;
 
 pub use error::Error;
 pub use history::ChangePage;
+use pace::{Pace, UNPACED};
 
 /// The representation of a document's content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -69,6 +76,7 @@ pub struct LoadedDocument<'r> {
     state: State,
     /// The number of changes that retention has removed from the start of the history.
     trimmed_changes: usize,
+    pace: Pace<'r>,
 }
 
 impl<'r> LoadedDocument<'r> {
@@ -91,7 +99,7 @@ impl<'r> LoadedDocument<'r> {
             let base = document_base(reader, &org, &app, &key)?;
             trimmed_changes = timeline::changes_before(&base)?;
         }
-        Ok(Self { reader, org, app, key, record, state, trimmed_changes })
+        Ok(Self { reader, org, app, key, record, state, trimmed_changes, pace: UNPACED })
     }
 
     /// Returns the content of the latest or an earlier version, with the document's metadata.
@@ -152,7 +160,7 @@ impl<'r> LoadedDocument<'r> {
         if past.is_current(&self.record, at) {
             return Ok(AsOf::Known(view.into()));
         }
-        let version = match past.version_at(&self.key, &self.record, at)? {
+        let version = match past.version_at(&self.key, &self.record, at, self.pace)? {
             Some(version) if version.modified == 0 => return Ok(AsOf::Absent),
             Some(version) => version,
             None => return Ok(AsOf::NotKept),

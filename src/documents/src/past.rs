@@ -6,6 +6,7 @@ use peat_gateway_state::record::{Document, PastVersion};
 use peat_gateway_state::{ReadError, Reader, query};
 
 use crate::observed::{Position, Version};
+use crate::pace::Pace;
 use crate::replay::Window;
 use crate::{Error, LoadedDocument};
 
@@ -51,6 +52,7 @@ impl<'p> Past<'p> {
         key: &DocumentKey,
         record: &Document,
         at: u64,
+        pace: Pace<'_>,
     ) -> Result<Option<Version>, Error> {
         if self.is_lost(at) || self.erasing.contains(key) {
             return Ok(None);
@@ -59,7 +61,7 @@ impl<'p> Past<'p> {
             return Ok(Some(kept.into()));
         }
         let mut replayed =
-            self.stored(key, record).replay(Window { until: at, end: u64::MAX, count: 1 })?;
+            self.stored(key, record, pace).replay(Window { until: at, end: u64::MAX, count: 1 })?;
         Ok(match replayed.versions.pop() {
             Some(((superseded_at, _), version)) => (at < superseded_at).then_some(version),
             None => replayed
@@ -76,6 +78,7 @@ impl<'p> Past<'p> {
         record: &Document,
         before: Option<Position>,
         until: u64,
+        pace: Pace<'_>,
         visit: &mut dyn FnMut(Position, Version) -> bool,
     ) -> Result<(), Error> {
         if self.erasing.contains(key) {
@@ -89,10 +92,11 @@ impl<'p> Past<'p> {
             .chain(before)
             .min();
         let mut end = start.map_or(record.document_sequence, |(_, sequence)| sequence);
+        let stored = self.stored(key, record, pace);
         let mut proceeds = Ok(true);
         query::scan_past_versions(self.reader, self.formation, key, start, &mut |kept| {
             let PastVersion { from, until: superseded_at, document_sequence, .. } = kept;
-            proceeds = self.scan_replayed(key, record, document_sequence + 1, end, until, visit);
+            proceeds = Self::scan_replayed(&stored, document_sequence + 1, end, until, visit);
             end = document_sequence;
             // The first row only says that the document didn't exist yet.
             if matches!(proceeds, Ok(true)) && from != 0 && from <= until {
@@ -101,16 +105,14 @@ impl<'p> Past<'p> {
             matches!(proceeds, Ok(true))
         })?;
         if proceeds? {
-            self.scan_replayed(key, record, 1, end, until, visit)?;
+            Self::scan_replayed(&stored, 1, end, until, visit)?;
         }
         Ok(())
     }
 
     /// Visits the replayed versions in a range of document sequences. Returns `false` as soon as `visit` does.
     fn scan_replayed(
-        &self,
-        key: &DocumentKey,
-        record: &Document,
+        stored: &LoadedDocument<'_>,
         start: u64,
         mut end: u64,
         until: u64,
@@ -118,7 +120,7 @@ impl<'p> Past<'p> {
     ) -> Result<bool, Error> {
         let mut count = FIRST_REPLAY_VERSIONS;
         while start < end {
-            let replayed = self.stored(key, record).replay(Window { until, end, count })?;
+            let replayed = stored.replay(Window { until, end, count })?;
             for (position, version) in replayed.versions.into_iter().rev() {
                 if position.1 >= start && !visit(position, version) {
                     return Ok(false);
@@ -131,7 +133,12 @@ impl<'p> Past<'p> {
     }
 
     /// Returns a document without loading its current state, which a replay doesn't need.
-    fn stored(&self, key: &DocumentKey, record: &Document) -> LoadedDocument<'p> {
+    fn stored<'l>(
+        &'l self,
+        key: &DocumentKey,
+        record: &Document,
+        pace: Pace<'l>,
+    ) -> LoadedDocument<'l> {
         LoadedDocument {
             reader: self.reader,
             org: self.formation.0.clone(),
@@ -140,6 +147,7 @@ impl<'p> Past<'p> {
             record: record.clone(),
             state: Default::default(),
             trimmed_changes: 0,
+            pace,
         }
     }
 }

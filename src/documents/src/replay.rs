@@ -123,7 +123,7 @@ impl LoadedDocument<'_> {
                     && let Some(oldest) = events.pop_front()
                 {
                     bytes -= oldest.changes.iter().map(|one| one.raw_bytes().len()).sum::<usize>();
-                    apply(&mut state, &oldest)?;
+                    self.apply(&mut state, &oldest)?;
                     replayed.next_end = oldest.sequence + 1;
                 }
                 events.push_back(next);
@@ -160,8 +160,9 @@ impl LoadedDocument<'_> {
         let mut bytes = 0;
         let size = |version: &Version| version.json.as_ref().map_or(0, |json| json.len());
         for event in events {
+            (self.pace)()?;
             if let State::Materialized(document) = &mut state {
-                apply(document, &event)?;
+                self.apply(document, &event)?;
             }
             let Some(arrival) = event.arrival else { continue };
             let Some(superseded_at) = event.superseded_at else { continue };
@@ -231,9 +232,12 @@ impl LoadedDocument<'_> {
         )?;
         Ok(found == Some(sequence))
     }
-}
 
-fn apply(state: &mut Document, event: &Event) -> Result<(), Error> {
-    event.changes.iter().try_for_each(|change| state.apply(change).map_err(Error::internal))?;
-    if state.memory_bytes() > STATE_BYTES_MAX { Err(Error::HistoryTooLong) } else { Ok(()) }
+    fn apply(&self, state: &mut Document, event: &Event) -> Result<(), Error> {
+        for change in &event.changes {
+            (self.pace)()?;
+            state.apply(change).map_err(Error::internal)?;
+        }
+        if state.memory_bytes() > STATE_BYTES_MAX { Err(Error::HistoryTooLong) } else { Ok(()) }
+    }
 }

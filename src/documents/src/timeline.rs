@@ -8,11 +8,13 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use automerge::{Change, ChangeHash};
-use peat_gateway_materialized::{Document, changes_of};
+use peat_gateway_materialized::Document;
+use peat_gateway_materialized::internal::paced_changes_of;
 use peat_gateway_state::query;
 
 use super::LoadedDocument;
 use crate::error::{Error, REPLAY_CHANGES_MAX};
+use crate::pace::Pace;
 
 /// Maximum number of changes that fields are traced through. A field last changed earlier has no `change`.
 const TRACED_CHANGES_MAX: usize = 16 << 10;
@@ -90,7 +92,7 @@ impl LoadedDocument<'_> {
         let formation = (&self.org, &self.app);
         let mut proceeds = Ok(true);
         query::scan_changes(self.reader, formation, &self.key, after + 1, &mut |sequence, row| {
-            proceeds = visit_chunks(&row.bytes, |change| visit(sequence, change));
+            proceeds = visit_chunks(&row.bytes, self.pace, |change| visit(sequence, change));
             matches!(proceeds, Ok(true))
         })?;
         proceeds.map(drop)
@@ -137,7 +139,7 @@ impl<'l> Timeline<'l> {
             }
             Ok(true)
         };
-        if is_whole && !visit_chunks(&self.base, &mut offer)? {
+        if is_whole && !visit_chunks(&self.base, self.loaded.pace, &mut offer)? {
             return Ok(());
         }
         self.loaded.scan(self.after, |_, change| offer(change))
@@ -238,9 +240,13 @@ pub(super) fn changes_before(base: &[u8]) -> Result<usize, Error> {
 /// Visits the changes in stored bytes. Returns `false` as soon as `visit` does.
 fn visit_chunks(
     stored: &[u8],
+    pace: Pace<'_>,
     mut visit: impl FnMut(Change) -> Result<bool, Error>,
 ) -> Result<bool, Error> {
-    for change in changes_of(stored).map_err(Error::internal)? {
+    // Decoding can't be canceled, so the first change reports that.
+    let changes = paced_changes_of(stored, &|| drop(pace()));
+    for change in changes.map_err(Error::internal)? {
+        pace()?;
         if !visit(change)? {
             return Ok(false);
         }

@@ -1,5 +1,7 @@
 //! What other crates of the gateway use. It isn't part of the API, and can change in any release.
 
+pub use crate::chunks::paced_changes_of;
+
 /// Reads Automerge data from devices, within limits.
 pub mod chunks {
     pub use crate::untrusted::patches::check_patches_size;

@@ -11,6 +11,7 @@ pub mod listing;
 mod open_listings;
 pub mod queries;
 mod query_thread;
+mod turns;
 pub(crate) mod version_fields;
 
 pub use peat_gateway_api_types::DocumentView;

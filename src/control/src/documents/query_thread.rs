@@ -1,15 +1,16 @@
-//! Keeps queries from slowing anything else: they take turns on one thread at a time, which has the lowest priority.
+//! Keeps queries from slowing anything else: they take turns on one thread at a time, which has a lower priority.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Instant;
 
-use peat_gateway_documents::query::{ContentCache, Source};
+use peat_gateway_documents::query::Source;
 use peat_gateway_state::ids::{DocumentKey, OrgId};
 use peat_gateway_state::internal::erased_after;
-use tokio::sync::{Mutex, OwnedSemaphorePermit, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::open_listings::Listings;
+use super::turns::{NodeQueue, Queue};
 use crate::formation_ref::FormationRef;
 use crate::requests::limits::Slots;
 use crate::{Error, Snapshot};
@@ -18,18 +19,21 @@ use crate::{Error, Snapshot};
 const QUERIES_MAX: usize = 24;
 /// How many of them one organization may have.
 const ORGANIZATION_QUERIES_MAX: usize = 12;
-/// The length of one query's turn.
-const TURN: Duration = Duration::from_millis(50);
 
 /// The queue of a node's queries.
 #[derive(Clone)]
 pub(super) struct QueryThread {
-    /// The mutex is fair, so it is also the queue.
-    cache: Arc<Mutex<ContentCache>>,
+    queue: NodeQueue,
     slots: Arc<Slots>,
-    /// The slots of the organizations that have a query in progress.
-    own_slots: Arc<std::sync::Mutex<BTreeMap<OrgId, Weak<Slots>>>>,
+    /// The organizations that have a query in progress.
+    organizations: Arc<Mutex<BTreeMap<OrgId, Weak<Organization>>>>,
     pub(super) listings: Listings,
+}
+
+/// What one organization's queries share.
+struct Organization {
+    slots: Slots,
+    queue: Queue,
 }
 
 /// One query's view of a formation.
@@ -37,8 +41,8 @@ pub(super) struct Session {
     snapshot: Snapshot,
     scope: FormationRef,
     erased: BTreeSet<DocumentKey>,
-    cache: Arc<Mutex<ContentCache>>,
-    _slots: ([OwnedSemaphorePermit; 2], Arc<Slots>),
+    organization: Arc<Organization>,
+    _slots: [OwnedSemaphorePermit; 2],
 }
 
 impl QueryThread {
@@ -46,36 +50,31 @@ impl QueryThread {
         let slots =
             Slots::new(QUERIES_MAX, "queries and exports are in progress on this node; try again");
         Self {
-            cache: Arc::default(),
+            queue: NodeQueue::new(),
             slots: Arc::new(slots),
-            own_slots: Arc::default(),
+            organizations: Arc::default(),
             listings: Listings::default(),
         }
     }
 
     pub(super) fn begin(&self, snapshot: Snapshot, scope: FormationRef) -> Result<Session, Error> {
-        let mut all = self.own_slots.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|_, slots| slots.strong_count() > 0);
+        let mut all = self.organizations.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, one| one.strong_count() > 0);
         let own = all.get(&scope.org).and_then(Weak::upgrade).unwrap_or_else(|| {
             let when_full =
                 "queries and exports of this organization are in progress on this node; try again";
-            Arc::new(Slots::new(ORGANIZATION_QUERIES_MAX, when_full))
+            let slots = Slots::new(ORGANIZATION_QUERIES_MAX, when_full);
+            Arc::new(Organization { slots, queue: self.queue.join() })
         });
         all.insert(scope.org.clone(), Arc::downgrade(&own));
-        let slots = ([own.take()?, self.slots.take()?], own);
-        Ok(Session {
-            snapshot,
-            scope,
-            erased: BTreeSet::new(),
-            cache: self.cache.clone(),
-            _slots: slots,
-        })
+        let slots = [own.slots.take()?, self.slots.take()?];
+        Ok(Session { snapshot, scope, erased: BTreeSet::new(), organization: own, _slots: slots })
     }
 
     /// Frees the cached content of the formations that nobody queries any more, unless a query is running.
     pub(super) fn drop_idle(&self) {
         self.listings.drop_idle();
-        if let Ok(mut cache) = self.cache.try_lock() {
+        if let Ok(mut cache) = self.queue.cache.try_lock() {
             cache.drop_idle();
         }
     }
@@ -93,21 +92,25 @@ impl Session {
         self.snapshot
     }
 
-    /// Waits for a turn, and runs `work`, which should return by the deadline that it is given.
+    /// Waits for a turn, and runs `work`, which should return by the deadline that it is given. If it takes longer, its
+    /// source waits for further turns. Dropping the future cancels a replay.
     pub(super) async fn step<T: Send + 'static>(
         self,
         work: impl FnOnce(&mut Source<'_>, Instant) -> Result<T, Error> + Send + 'static,
     ) -> Result<(Self, T), Error> {
-        let mut cache = self.cache.clone().lock_owned().await;
+        let waiting = Arc::new(());
+        let waiter = Arc::downgrade(&waiting);
+        let mut turns = self.organization.queue.enter(move || waiter.strong_count() > 0).await;
         let (sender, receiver) = oneshot::channel();
         // A thread can't regain its priority, so this can't be one of the runtime's.
         let turn = move || {
             peat_gateway_host::priority::lower_this_thread();
-            let source =
-                Source::new(self.snapshot.reader(), (&self.scope.org, &self.scope.app), &mut cache);
+            let deadline = turns.deadline();
+            let formation = (&self.scope.org, &self.scope.app);
+            let source = Source::in_turns(self.snapshot.reader(), formation, &mut turns);
             let result = source.map_err(Error::from).and_then(|mut source| {
                 source.omit_erased(self.erased.clone());
-                work(&mut source, Instant::now() + TURN)
+                work(&mut source, deadline)
             });
             drop(sender.send(result.map(|value| (self, value))));
         };

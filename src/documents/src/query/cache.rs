@@ -26,6 +26,8 @@ const FULL_AGE_MAX: Duration = Duration::from_secs(600);
 #[derive(Default)]
 pub struct ContentCache {
     formations: BTreeMap<(OrgId, AppId), FormationCache>,
+    /// The formation that was last given room. The others may have used up theirs since.
+    newest: Option<(OrgId, AppId)>,
 }
 
 /// One formation's entries.
@@ -56,8 +58,17 @@ impl ContentCache {
         self.formations.retain(|_, one| one.used_at.elapsed() < IDLE_TIME_MAX);
     }
 
-    /// Returns a formation's entries. If they have run out of room, the least recently used formation gives way.
+    /// Returns a formation's entries, with the room that [`ContentCache::make_room`] has left them.
     pub(super) fn of(&mut self, org: &OrgId, app: &AppId) -> &mut FormationCache {
+        let id = (org.clone(), app.clone());
+        if self.newest.as_ref() != Some(&id) || !self.formations.contains_key(&id) {
+            self.make_room(org, app);
+        }
+        self.formations.get_mut(&id).expect("the formation has been given room")
+    }
+
+    /// Gives a formation the room that the others leave. If it has run out, the least recently used one gives way.
+    pub(super) fn make_room(&mut self, org: &OrgId, app: &AppId) {
         let id = (org.clone(), app.clone());
         let now = Instant::now();
         let own = self.formations.remove(&id);
@@ -74,7 +85,8 @@ impl ContentCache {
         let bytes_max = CACHE_BYTES_MAX.saturating_sub(others);
         let own =
             FormationCache { entries, bytes, bytes_max, is_full: false, created_at, used_at: now };
-        self.formations.entry(id).or_insert(own)
+        self.formations.insert(id.clone(), own);
+        self.newest = Some(id);
     }
 }
 

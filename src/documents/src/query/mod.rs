@@ -6,7 +6,7 @@
 //! ```
 //!
 //! There is no index, so a write costs nothing extra. A [`Scan`] advances in short steps, which lets the caller share
-//! one thread between all queries.
+//! one thread between all queries. A replay may outlast a step, so it offers to yield the thread after each change.
 
 mod cache;
 mod compare;
@@ -21,6 +21,7 @@ mod scan;
 mod source;
 #[cfg(test)]
 mod tests;
+pub(crate) mod turn;
 
 use peat_gateway_api_types::query::ContentQuery;
 use peat_gateway_scim::syntax::Expression;

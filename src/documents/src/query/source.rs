@@ -1,5 +1,6 @@
 //! Reads a formation's documents as JSON, at the present or at a time in the past.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_api_types::ObservedVersion;
@@ -9,9 +10,10 @@ use peat_gateway_state::{ReadError, Reader, keys, query};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::cache::{ContentCache, FormationCache};
+use super::cache::ContentCache;
 use super::filter::Candidate;
 use super::read_ahead::ReadAhead;
+use super::turn::{Turn, YieldPoint, replay_pace};
 use super::{Fields, position};
 use crate::Error;
 use crate::observed::Version;
@@ -23,7 +25,7 @@ pub struct Source<'s> {
     /// Reads the content of documents without a checkpoint, which have few rows.
     ahead: ReadAhead<'s>,
     pub(super) formation: (&'s OrgId, &'s AppId),
-    pub(super) cache: &'s mut FormationCache,
+    turn: RefCell<&'s mut dyn Turn>,
     pub(super) policies: CollectionPolicies,
     past: Past<'s>,
     /// The documents that have been erased since the view was taken.
@@ -41,12 +43,25 @@ impl<'s> Source<'s> {
         formation: (&'s OrgId, &'s AppId),
         cache: &'s mut ContentCache,
     ) -> Result<Self, ReadError> {
+        Self::in_turns(reader, formation, cache)
+    }
+
+    /// Like [`Source::new`], for a query that shares the cache. Any later call may wait for another turn.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn in_turns(
+        reader: &'s dyn Reader,
+        formation: (&'s OrgId, &'s AppId),
+        turn: &'s mut dyn Turn,
+    ) -> Result<Self, ReadError> {
         let (org, app) = formation;
+        turn.cache().make_room(org, app);
         Ok(Self {
             reader,
             ahead: ReadAhead::new(reader, keys::formation_range(org, app).1),
             formation,
-            cache: cache.of(org, app),
+            turn: RefCell::new(turn),
             policies: query::collection_policies(reader, org, app)?,
             past: Past::new(reader, formation)?,
             erased: BTreeSet::new(),
@@ -75,16 +90,18 @@ impl<'s> Source<'s> {
     ) -> Result<Option<Version>, ReadError> {
         let (key, head) = document;
         if let Some(at) = at.filter(|at| !self.past.is_current(head, *at)) {
-            return unless_unreadable(self.past.version_at(key, head, at)).map(Option::flatten);
+            let version = self.past.version_at(key, head, at, &replay_pace(&self.turn));
+            return unless_unreadable(version).map(Option::flatten);
         }
+        let (org, app) = self.formation;
+        let cache = self.turn.get_mut().cache().of(org, app);
         let mut version = Self::without_content(head);
         if head.deleted {
-            self.cache.forget(key);
+            cache.forget(key);
             return Ok(Some(version));
         }
         let reader = if head.checkpoint.is_none() { &self.ahead } else { self.reader };
-        let (org, app) = self.formation;
-        version.json = self.cache.json(reader, org, app, key, head)?;
+        version.json = cache.json(reader, org, app, key, head)?;
         Ok(version.json.is_some().then_some(version))
     }
 
@@ -103,7 +120,8 @@ impl<'s> Source<'s> {
         mut visit: impl FnMut((u64, u64), Version) -> bool,
     ) -> Result<(), ReadError> {
         let Some(head) = self.head(key)? else { return Ok(()) };
-        unless_unreadable(self.past.scan(key, &head, before, until, &mut visit)).map(drop)
+        let pace = replay_pace(&self.turn);
+        unless_unreadable(self.past.scan(key, &head, before, until, &pace, &mut visit)).map(drop)
     }
 
     /// Describes a version as the API returns it.
@@ -113,6 +131,8 @@ impl<'s> Source<'s> {
         version: &Version,
         fields: &Fields,
     ) -> Result<ObservedVersion, ReadError> {
+        // A page is bounded, so it is finished even if nobody waits for it.
+        self.turn.get_mut().yield_if_due(YieldPoint::BetweenRows);
         let mut row = ObservedVersion::default();
         row.doc_id = key.to_string();
         row.last_modified = version.modified;

@@ -4,6 +4,7 @@ use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{Arrival, PastVersion};
 
 use super::*;
+use crate::query::turn::{Turn, YieldPoint};
 use crate::query::{ContentCache, Source};
 
 /// Stores a history in which each change sets `step` to its number, and arrives in the event `sequence(number)`. An event
@@ -95,6 +96,53 @@ fn every_retained_version_is_found_by_its_time_and_listed_once() {
                 Vec::from_iter((oldest..=newest).rev()),
                 "{base:?} until {until}"
             );
+        }
+    }
+}
+
+/// Counts a replay's offers to yield, and cancels it after `offers_max` of them.
+struct CountedTurn {
+    cache: ContentCache,
+    offers: usize,
+    offers_max: usize,
+}
+
+impl Turn for CountedTurn {
+    fn cache(&mut self) -> &mut ContentCache {
+        &mut self.cache
+    }
+
+    fn yield_if_due(&mut self, _: YieldPoint) -> bool {
+        self.offers += 1;
+        self.offers <= self.offers_max
+    }
+}
+
+#[test]
+fn a_replay_offers_to_yield_at_every_change_of_each_pass_and_can_be_canceled() {
+    let ((org, app), key) = names();
+    for base in [Base::Empty, Base::Saved(CHANGES), Base::Chunks(CHANGES)] {
+        let rows = observed(Layout { base, checkpoint: None }, |number| number);
+        let read = |is_listing: bool, offers_max| {
+            let mut turn = CountedTurn { cache: ContentCache::default(), offers: 0, offers_max };
+            let mut source = Source::in_turns(&rows, (&org, &app), &mut turn).unwrap();
+            let mut found = None;
+            if is_listing {
+                let first = |_, version| found.replace(version).is_some();
+                source.scan_past(&key, None, u64::MAX, first).unwrap();
+            } else {
+                let head = source.head(&key).unwrap().unwrap();
+                found = source.version((&key, &head), Some(head.last_modified - 1)).unwrap();
+            }
+            drop(source);
+            (found.map(|version| version.document_sequence), turn.offers)
+        };
+        for is_listing in [true, false] {
+            let (found, offers) = read(is_listing, usize::MAX);
+            assert_eq!(found, Some(CHANGES as u64 - 1), "{base:?}");
+            // Decoding, listing, two passes of ordering, visiting and applying.
+            assert!(offers >= 6 * (CHANGES - 1), "{base:?}: {offers}");
+            assert_eq!(read(is_listing, offers / 2).0, None, "{base:?}");
         }
     }
 }

@@ -33,7 +33,12 @@ impl SavedDocument<'_> {
     /// # Errors
     /// The document is corrupt or too large, or only `Automerge::load` can rebuild its changes.
     pub fn changes(&self) -> Result<Vec<Change>, DecodeError> {
-        self.changes_after(&[])?
+        self.paced_changes(&|| ())
+    }
+
+    /// Like [`SavedDocument::changes`], and calls `pace` for each change and operation.
+    pub(crate) fn paced_changes(&self, pace: &dyn Fn()) -> Result<Vec<Change>, DecodeError> {
+        self.rebuild(&[], pace)?
             .ok_or(DecodeError::Unsupported("the changes don't match the heads"))
     }
 
@@ -46,12 +51,17 @@ impl SavedDocument<'_> {
     /// # Errors
     /// The document is corrupt or too large.
     pub fn changes_after(&self, heads: &[Head]) -> Result<Option<Vec<Change>>, DecodeError> {
+        self.rebuild(heads, &|| ())
+    }
+
+    fn rebuild(&self, heads: &[Head], pace: &dyn Fn()) -> Result<Option<Vec<Change>>, DecodeError> {
         let history = History::read(&self.changes, self.actors.len())?;
         let Some(mut hashes) = self.locate(&history, heads) else { return Ok(None) };
         let wanted = history.after(hashes.keys().copied());
-        let mut operations = self.collect(&history, &wanted)?;
+        let mut operations = self.collect(&history, &wanted, pace)?;
         let mut changes = Vec::with_capacity(wanted.len());
         for index in wanted {
+            pace();
             let deps = history.dependencies(index).iter().map(|other| hashes.get(other).copied());
             let Some(deps) = deps.collect() else { return Ok(None) };
             let change = self.build(&history.changes[index], deps, &mut operations)?;
@@ -77,7 +87,7 @@ impl SavedDocument<'_> {
         let all = 0..history.changes.len();
         let roots: Vec<usize> =
             all.filter(|index| history.dependencies(*index).is_empty()).collect();
-        let mut operations = self.collect(history, &roots)?;
+        let mut operations = self.collect(history, &roots, &|| ())?;
         let mut build =
             |index: usize| self.build(&history.changes[index], Vec::new(), &mut operations);
         let hashes = roots.into_iter().map(|index| Ok(build(index)?.hash()));
@@ -105,6 +115,7 @@ impl SavedDocument<'_> {
         &self,
         history: &History<'_>,
         wanted: &[usize],
+        pace: &dyn Fn(),
     ) -> Result<BTreeMap<RawId, Pending<'_>>, DecodeError> {
         let mut bytes_left = MEMORY_BYTES_MAX;
         let mut counters = vec![u64::MAX..u64::MAX; self.actors.len()];
@@ -117,6 +128,7 @@ impl SavedDocument<'_> {
         let mut operations = BTreeMap::<RawId, Pending<'_>>::new();
         let has_wanted = |actor: usize| !counters[actor].is_empty();
         scan(&self.operations, self.actors.len(), has_wanted, |row, successors| {
+            pace();
             // An operation is a deletion unless it has a row.
             let deletion = || Pending {
                 object: row.object,
