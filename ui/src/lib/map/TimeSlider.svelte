@@ -4,13 +4,14 @@
   import { numberParam, setParams } from '$lib/address';
   import { connection } from '$lib/api/connection.svelte';
   import State from '$lib/components/State.svelte';
+  import { freshnessOf } from '$lib/map/freshness';
   import { clockTime } from '$lib/text/time';
 
   const STEPS = 500;
   /** Each time is a query with an audit entry of its own, so the slider must rest for this long first. */
   const SETTLE_MS = 400;
 
-  let { from }: { from: number } = $props();
+  let { from, requestedAt }: { from: number; requestedAt?: number } = $props();
   let dragged = $state<{ step: number; at?: number }>();
   let timer: ReturnType<typeof setTimeout>;
   const at = $derived(dragged ? dragged.at : numberParam('at'));
@@ -42,7 +43,7 @@
     oninput={({ currentTarget }) => drag(currentTarget.valueAsNumber)}
   />
   <small class="shown">
-    {#if at}as of {clockTime(at)}{:else}<State tone="well" text="live" />{/if}
+    {#if at}as of {clockTime(at)}{:else}<State {...freshnessOf(requestedAt, connection)} />{/if}
   </small>
   <button disabled={!at} onclick={() => setParams({ at: '' })}>Now</button>
 </div>

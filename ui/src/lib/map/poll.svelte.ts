@@ -5,7 +5,9 @@ import { connection } from '$lib/api/connection.svelte';
 import { Problem } from '$lib/api/problem';
 
 const PAUSE_MS_MIN = 3000;
-/** The pause after a load is at least this multiple of its duration. */
+/** One slow load must not leave the map outdated for long. */
+const PAUSE_MS_MAX = 10_000;
+/** Between these limits, the pause after a load is this multiple of its duration. */
 const IDLE_FACTOR = 4;
 /** How often a hidden or paused page checks whether to continue. */
 const WAKE_MS = 250;
@@ -13,7 +15,7 @@ const WAKE_MS = 250;
 /** All pages of a listing, reloaded as a whole. */
 export class Poll<Page> {
   /** The previous URL's pages stay until those of the new one have loaded. */
-  result = $state.raw<{ url: string; pages: Page[]; hasMore: boolean }>();
+  result = $state.raw<{ url: string; pages: Page[]; hasMore: boolean; requestedAt: number }>();
   problem = $state.raw<Problem>();
 
   /** Beyond `pagesMax` pages, the result has `hasMore`. */
@@ -43,11 +45,13 @@ export class Poll<Page> {
         if (!mayRecover || this.result?.url !== url) this.result = undefined;
         if (!mayRecover) return;
       }
-      await delay(Math.max(PAUSE_MS_MIN, IDLE_FACTOR * (performance.now() - began)));
+      const idleMs = IDLE_FACTOR * (performance.now() - began);
+      await delay(Math.min(Math.max(PAUSE_MS_MIN, idleMs), PAUSE_MS_MAX));
     }
   }
 
   async #load(url: string, stop: AbortSignal) {
+    const requestedAt = Date.now() + connection.skewMs;
     const pages: Page[] = [];
     let next: string | undefined = url;
     while (next && pages.length < this.pagesMax && !stop.aborted) {
@@ -56,7 +60,7 @@ export class Poll<Page> {
       next = reply.next;
     }
     if (stop.aborted) return;
-    this.result = { url, pages, hasMore: !!next };
+    this.result = { url, pages, hasMore: !!next, requestedAt };
     this.problem = undefined;
   }
 }

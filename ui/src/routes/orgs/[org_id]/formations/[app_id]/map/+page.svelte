@@ -137,7 +137,10 @@
     onselect={({ key }) => setParams({ unit: key === document_id ? '' : key })}
     onstack={listOnly}
   >
-    <TimeSlider from={Math.min(now, Math.max(createdAt, connection.now - pastMs))} />
+    <TimeSlider
+      from={Math.min(now, Math.max(createdAt, connection.now - pastMs))}
+      requestedAt={query.result.url === url ? query.result.requestedAt : undefined}
+    />
   </MapView>
   {#if document_id}
     <section class="panel row" aria-label="Selected document">
