@@ -92,7 +92,7 @@ fn responses_decode_into_their_types_without_loss() {
             get_journal("acme"), list_completeness(), list_jobs(), list_roles(), list_api_tokens(),
             get_session(), list_sign_in_methods(), get_audit("acme"), count_audit("acme"),
             verify_audit("acme"), get_audit_status("acme"), get_audit_forwarding("acme"),
-            get_cluster(), get_keys(), get_keys_in_use(), get_settings(), list_vitals(), list_backups(),
+            get_cluster(), get_keys(), get_keys_in_use(), get_settings(), get_security_settings(), list_vitals(), list_backups(),
             list_schemas(), get_schema("state-event.json"),
             set_policies("acme", "field", &typed(json!({"preset": true}))), list_document_totals(),
             get_document_status("acme", "field", "orders:1"), get_application_key("acme", "field"),

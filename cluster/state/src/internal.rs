@@ -4,12 +4,15 @@ pub use crate::audit_text::{AuditTarget, DeviceTarget, QualifiedName, TokenPrinc
 pub use crate::command::formation_settings::ChangeFormationSettings;
 pub use crate::command::maintenance::{ChangeClock, ClockJump, ContinueDeletion};
 pub use crate::command::recovery::{ChangeRecovery, RecordUptime};
+pub use crate::command::security_settings::ChangeSecuritySettings;
 pub use crate::description::{
-    Approval, Audit, AuditName, Change, Description, Effect, OPERATION_DETAIL, Operation,
-    Permission, Proposer, RESOURCE_NAME_DETAIL, Request, Target, quoted, resource_name,
+    Approval, Audit, AuditName, Change, DEVICE_NAME_DETAIL, Description, Effect, OPERATION_DETAIL,
+    Operation, Permission, Proposer, RESOURCE_NAME_DETAIL, Request, Target, device_names, quoted,
+    resource_name,
 };
 pub use crate::keys::kinds::{Bound, Owner, Removal, RowKind};
 pub use crate::memory_rows::MemoryRows;
+pub use crate::query::coverage::deleted_sinks;
 pub use crate::query::device_keys::{all_former_keys, current_key, device_keys, former_keys};
 pub use crate::query::expiry::next_expiry;
 pub use crate::query::formation_settings::formation_settings;
@@ -19,15 +22,20 @@ pub use crate::query::maintenance::{
 };
 pub use crate::query::presence::presence_after_removal;
 pub use crate::query::recovery::{
-    erased_after, erased_document, lacks_record, recovery_destinations, recovery_records,
+    erased_after, erased_document, erased_documents, lacks_record, publishes_withheld,
+    recovery_destinations, recovery_records,
 };
 pub use crate::query::restore::{
     all_formations, awaits_confirmation, cursor_lag, expected_log, is_held, predecessors,
     reopened_rotations, restore_state, unconfirmed_certificates,
 };
+pub use crate::query::security_settings::{IdleTimeouts, notice_id, security_settings};
 pub use crate::record::device_keys::{FORMER_KEYS_MAX, FormerKey, FormerKeys, KeyChange};
-pub use crate::record::erased::{ErasedDocument, ErasureTerms};
+pub use crate::record::erased::{ErasedDocument, ErasureTerms, ErasureTrace};
 pub use crate::record::pending_deletion::PendingDeletion;
+pub use crate::record::periods::{
+    DeletedDestination, DeletedSink, DeliveryPeriod, DeliveryPeriods, SinkLocation,
+};
 pub use crate::record::presence::PRESENCE_ACTOR;
 pub use crate::record::raise::raised_at_least;
 pub use crate::record::recovery::{
@@ -35,9 +43,10 @@ pub use crate::record::recovery::{
 };
 pub use crate::record::response::{with_response, without_response};
 pub use crate::record::uptime::Uptime;
+pub use crate::record::withheld::WithheldContent;
 pub use crate::version_gates::{
-    CLOCK_JUMPS_FROM, DELETION_REASONS_FROM, DELETION_STEPS_FROM, DESCRIPTIONS_FROM,
-    DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM, FORMATION_SETTINGS_FROM, LINEAGE_FROM,
-    POSITION_FIELDS_FROM, PROBLEM_ENDINGS_FROM, RECOVERY_LOG_FROM, RETENTION_FROM,
-    SINK_ROUTES_FROM, UPTIME_FROM,
+    CLOCK_JUMPS_FROM, DELETION_REASONS_FROM, DELETION_STEPS_FROM, DELIVERY_PERIODS_FROM,
+    DESCRIPTIONS_FROM, DEVICE_KEYS_FROM, DEVICE_NAMES_FROM, ERASURE_RECORDS_FROM,
+    FORMATION_SETTINGS_FROM, LINEAGE_FROM, POSITION_FIELDS_FROM, PROBLEM_ENDINGS_FROM,
+    RECOVERY_LOG_FROM, RETENTION_FROM, SINK_ROUTES_FROM, UPTIME_FROM,
 };

@@ -105,3 +105,12 @@ pub(crate) const CLOCK_GAPS_FROM: u16 = 11;
 /// The cluster version since which a cluster records its predecessors and its release, any cluster can finish a replay, a
 /// rotation has an order, and a forced release is audited in each organization.
 pub const LINEAGE_FROM: u16 = 11;
+/// The cluster version since which only the choice of a withheld version ends the withholding, and has its own audit name.
+pub(crate) const PUBLISHING_FROM: u16 = 11;
+/// The cluster version since which an audit entry names the devices whose keys it has.
+pub const DEVICE_NAMES_FROM: u16 = 11;
+/// The cluster version since which a sink's coverage records where it has delivered and what it has withheld, and an
+/// erasure records its position in the journal.
+pub const DELIVERY_PERIODS_FROM: u16 = 11;
+/// The cluster version since which the cluster has security settings: idle timeouts, a sign-in notice and a banner.
+pub(crate) const SECURITY_SETTINGS_FROM: u16 = 11;

@@ -3,10 +3,11 @@
 use axum::extract::State;
 use peat_gateway_api_types::query::{ClockResetQuery, ReleaseQuery};
 use peat_gateway_api_types::{
-    ClusterView, RecoveryLogView, ReleaseEffect, SettingsPatch, SettingsView,
+    ClusterView, RecoveryLogView, ReleaseEffect, SecuritySettings, SettingsPatch, SettingsView,
 };
 use peat_gateway_state::command::UpdateSettings;
 use peat_gateway_state::internal::ChangeClock;
+use serde_json::{Map, Value};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -24,6 +25,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(confirm_clock))
         .routes(routes!(reset_clock))
         .routes(routes!(get_settings, update_settings))
+        .routes(routes!(get_security_settings, update_security_settings))
 }
 
 /// Returns the nodes and the leader. Queries every node; one that doesn't respond within 1 s is `down`.
@@ -136,4 +138,35 @@ async fn update_settings(
     };
     let reply = api.service.settings.update(&request.call, changes).await?;
     Ok(ApiResponse::of(reply, SettingsView::from))
+}
+
+/// Returns the idle timeouts of sessions, the sign-in notice and the classification banner.
+#[utoipa::path(
+    get,
+    path = "/cluster/settings/security",
+    tag = "cluster",
+    responses((status = 200, body = SecuritySettings))
+)]
+async fn get_security_settings(
+    State(api): State<Api>,
+    request: ReadRequest<()>,
+) -> HandlerResult<SecuritySettings> {
+    Ok(ApiResponse::of(api.service.settings.security(&request.call).await?, |view| view))
+}
+
+/// Changes the security settings. An omitted one keeps its value, and null resets it. A new timeout also applies to the
+/// open sessions.
+#[utoipa::path(
+    patch,
+    path = "/cluster/settings/security",
+    tag = "cluster",
+    request_body = SecuritySettings,
+    responses((status = 200, body = SecuritySettings))
+)]
+async fn update_security_settings(
+    State(api): State<Api>,
+    request: WriteRequest<Body<Map<String, Value>>>,
+) -> HandlerResult<SecuritySettings> {
+    let reply = api.service.settings.update_security(&request.call, request.body.0).await?;
+    Ok(ApiResponse::of(reply, |view| view))
 }

@@ -87,11 +87,14 @@ async fn export_documents(
 ) -> Result<Response, Failure> {
     let (query, as_of, format) = request.parameters;
     let format = Format::parse(format.format.as_deref()).map_err(Error::from)?;
-    let Reply { value: export, index } = api
+    let Reply { value: mut export, index } = api
         .service
         .documents
         .export(&request.call, (&org, &app), (&query, as_of.at), format)
         .await?;
+    if let Some(banner) = api.service.settings.banner().await? {
+        export.mark(banner.text);
+    }
     let (media_type, extension) = format.names();
     let headers = [
         (INDEX, index.to_string()),

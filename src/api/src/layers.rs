@@ -20,6 +20,7 @@ use super::Api;
 use super::auth::{DEVICES, authenticate};
 use super::client_certificate::use_forwarded;
 use super::etag_and_gzip::ResponseOptions;
+use super::marking::mark;
 use super::metrics::method_label;
 use super::origin::Origin;
 use super::path_ids::PathIds;
@@ -96,7 +97,7 @@ async fn respond(api: Api, mut request: Request, next: Next) -> Response {
         parts.extensions.insert(origin);
         next.run(Request::from_parts(parts, body)).await
     });
-    let mut response = handler.await;
+    let mut response = mark(&api, handler.await).await;
     if let Some((options, route)) = options.zip(route.as_ref()) {
         response = options.apply(route.as_str(), response).await;
     }

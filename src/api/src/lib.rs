@@ -51,6 +51,7 @@ mod keys;
 mod layers;
 mod limits;
 mod links;
+mod marking;
 mod members;
 mod metric_totals;
 mod metrics;

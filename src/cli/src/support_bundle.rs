@@ -9,18 +9,21 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use peat_gateway_api_types::audit::export::BANNER_FIELD;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::query::{ConsistencyQuery, FlowQuery, ReadConsistency};
 use peat_gateway_api_types::{ClusterView, MemberDiagnostics};
 use peat_gateway_client::{Client, Error, Request, Response, requests};
 use peat_gateway_config::{Process, path_argument};
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::internal::redact_urls;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::amount::format_timestamp;
 use super::fields::{field, items};
 use super::output::{self, Column};
+use super::security::sign_in_page;
 use super::{Connection, Exit, Failure};
 
 /// Arguments of `support-bundle`.
@@ -43,7 +46,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
     let client = &context.client;
     let now = unix_ms();
-    let (nodes, cluster, vitals, backups, settings, completeness, sinks) = tokio::join!(
+    let (page, nodes, cluster, vitals, backups, settings, completeness, sinks) = tokio::join!(
+        sign_in_page(client),
         diagnostics(client),
         async { client.send(requests::get_cluster()).await.map(Response::into_json) },
         stale_list(client, requests::list_vitals()),
@@ -73,26 +77,33 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut bundle =
         json!({"created_at": format_timestamp(now), "client_version": env!("CARGO_PKG_VERSION")});
     let mut missing = Vec::new();
+    match page.map(|page| page.banner) {
+        Ok(Some(banner)) => bundle[BANNER_FIELD] = banner.text.into(),
+        Ok(None) => {}
+        Err(error) => missing.push(format!("{BANNER_FIELD}: {error}")),
+    }
     for (name, section) in sections {
         bundle[name] = section.unwrap_or_else(|error| {
-            missing.push(format!("{name}: {}", without_passwords(client, &error)));
+            missing.push(format!("{name}: {error}"));
             Value::Null
         });
     }
     missing.extend(gaps(&bundle));
     for what in &missing {
-        eprintln!("missing: {}", replace_invisible(what));
+        eprintln!("missing: {}", replace_invisible(&redact_urls(what)));
     }
     let complete = missing.is_empty();
     bundle["missing"] = missing.into();
+    let text = output::json(&bundle);
+    let text = redact_urls(&text);
 
     let default =
         || format!("peat-support-{}.json", format_timestamp(now).replace([':', '-'], "")).into();
     let file = arguments.file.unwrap_or_else(default);
     if file == Path::new("-") {
-        return Ok(output::write(&output::json(&bundle))?);
+        return Ok(output::write(&text)?);
     }
-    write_new(&file, &output::json(&bundle))?;
+    write_new(&file, &text)?;
     let collected = items(&bundle["nodes"]).iter().filter(|node| has_responded(node));
     let names: Vec<_> =
         collected.map(|node| field!(MemberDiagnostics: (member).name).json(node)).collect();
@@ -163,12 +174,6 @@ fn gaps(bundle: &Value) -> Vec<String> {
         }
     }
     gaps
-}
-
-/// Returns an error's message, which may quote a URL with a proxy's password.
-fn without_passwords(client: &Client, error: &Error) -> String {
-    let passwords = client.urls().iter().filter_map(|url| url.password());
-    passwords.fold(error.to_string(), |text, password| text.replace(password, "[redacted]"))
 }
 
 fn write_new(path: &Path, text: &str) -> Result<(), Failure> {

@@ -10,7 +10,7 @@ use peat_gateway_client::requests;
 use super::fields::columns;
 use super::input::one_of;
 use super::output::{Column, Format};
-use super::{Context, Failure, durations, output};
+use super::{Context, Failure, durations, output, security};
 
 #[derive(Args, Debug)]
 pub(super) struct Changes {
@@ -23,6 +23,8 @@ pub(super) struct Changes {
     /// Retention of delivered journal rows, such as 1h; a number without a unit is in ms
     #[arg(long, value_name = "TIME", value_parser = durations::MILLISECONDS)]
     journal_retention_ms: Option<u64>,
+    #[command(flatten)]
+    security: security::SecurityChanges,
 }
 
 const SETTINGS: &[Column] = columns! { SettingsView:
@@ -54,23 +56,38 @@ pub(super) async fn upgrade(context: &Context, without: Vec<String>) -> Result<(
 
 /// Shows or changes the settings.
 pub(super) async fn settings(context: &Context, changes: Changes) -> Result<(), Failure> {
-    let request = match changes {
-        Changes { upgrade: None, idempotency_retention_ms: None, journal_retention_ms: None } => {
-            requests::get_settings()
-        }
-        Changes { upgrade, idempotency_retention_ms, journal_retention_ms } => {
-            requests::update_settings(&SettingsPatch {
-                idempotency_retention_ms,
-                journal_retention_ms,
-                upgrade,
-            })
-        }
+    let Changes { upgrade, idempotency_retention_ms, journal_retention_ms, security } = changes;
+    let security_patch = security.patch()?;
+    let security = security::update(&context.client, &security_patch).await?;
+    let request = match (upgrade, idempotency_retention_ms, journal_retention_ms) {
+        (None, None, None) => requests::get_settings(),
+        _ => requests::update_settings(&SettingsPatch {
+            idempotency_retention_ms,
+            journal_retention_ms,
+            upgrade,
+        }),
     };
-    context.show(request, SETTINGS).await?;
-    if let Some(age) = changes.idempotency_retention_ms.map(durations::spell_out) {
+    let mut settings = context.client.send(request).await?.into_json();
+    let set = security::COLUMNS.iter().filter(|(name, _)| security.contains_key(*name));
+    let columns = Vec::from_iter(SETTINGS.iter().chain(set).copied());
+    if let Some(settings) = settings.as_object_mut() {
+        settings.extend(security);
+    }
+    context.print_record(&columns, &settings)?;
+    if let Some(notice) = settings["sign_in_notice"].as_str()
+        && context.format == Format::Table
+    {
+        output::write(&format!("\nsign_in_notice\n{}\n", security::printable_lines(notice)))?;
+    }
+    for (name, value) in &security_patch {
+        if let Some(duration) = durations::spell_out_field(name, value) {
+            eprintln!("{name} is {duration}.");
+        }
+    }
+    if let Some(age) = idempotency_retention_ms.map(durations::spell_out) {
         eprintln!("Idempotency keys are kept for {age}.");
     }
-    if let Some(age) = changes.journal_retention_ms.map(durations::spell_out) {
+    if let Some(age) = journal_retention_ms.map(durations::spell_out) {
         eprintln!("Delivered events are kept for {age}.");
     }
     Ok(())

@@ -144,6 +144,8 @@ operations! {
     reset_clock(): POST "/cluster/clock/reset" => ();
     get_settings(): GET "/cluster/settings" => SettingsView;
     update_settings(): PATCH "/cluster/settings" body SettingsPatch => SettingsView;
+    get_security_settings(): GET "/cluster/settings/security" => SecuritySettings;
+    update_security_settings(): PATCH "/cluster/settings/security" body SecuritySettings => SecuritySettings;
     get_snapshot(): GET "/cluster/snapshot" => Stream;
     transfer_leadership(): POST "/cluster/transfer" body Transfer => MembershipChangedView;
     finish_upgrade(): POST "/cluster/upgrade" body UpgradeOrder => RaisedView;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use peat_gateway_state::command::Origin;
 use peat_gateway_state::ids::{AppId, OrgId, ScopedId};
+use peat_gateway_state::internal::IdleTimeouts;
 use peat_gateway_state::record::{
     ApiToken, Grant, INGRESS_PRINCIPAL, Identity, Person, PersonId, RelocationPhase, Role,
     RoleBinding, Session,
@@ -15,6 +16,11 @@ use peat_gateway_state::{Reader, query};
 
 use crate::denial::Denial;
 use crate::{Error, Kind, Operation};
+
+/// A session's use is recorded after this fraction of its idle timeout, so it can expire that much early.
+const USES_PER_IDLE_TIMEOUT: u64 = 6;
+/// Maximum interval between the recorded uses of an active session, in ms.
+const USE_INTERVAL_MS_MAX: u64 = 5 * 60_000;
 
 /// The sender of a request. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -44,6 +50,8 @@ pub struct Named {
     pub session: Option<Session>,
     /// Unix time in ms at which the credential expires, regardless of activity.
     pub until: u64,
+    /// The idle timeout of `session`, in ms.
+    idle_timeout_ms: Option<u64>,
     /// The organizations in which the caller's roles no longer apply, because they have moved to another cluster.
     moved: Vec<OrgId>,
     /// The caller's credential, which open streams revalidate. Only its authenticator knows the type.
@@ -57,6 +65,28 @@ impl Named {
     #[doc(hidden)]
     pub fn credential<T: Any>(&self) -> Option<&T> {
         self.credential.as_ref()?.downcast_ref()
+    }
+
+    /// Returns the caller's session if a use at `now` (Unix ms) should be recorded.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn session_to_extend(&self, now: u64) -> Option<&Session> {
+        let interval_ms = USE_INTERVAL_MS_MAX.min(self.idle_timeout_ms? / USES_PER_IDLE_TIMEOUT);
+        let session = self.session.as_ref()?;
+        (session.last_used_at.saturating_add(interval_ms) <= now).then_some(session)
+    }
+
+    /// Returns when the caller's session expires if it stays idle, in Unix ms. `used_at` is the time of a use that may
+    /// not be recorded yet.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn idle_until(&self, used_at: Option<u64>) -> Option<u64> {
+        let session = self.session.as_ref()?;
+        let recorded = used_at.filter(|now| self.session_to_extend(*now).is_some());
+        let last_used_at = recorded.unwrap_or(session.last_used_at);
+        Some(last_used_at.saturating_add(self.idle_timeout_ms?).min(session.expires_at()))
     }
 }
 
@@ -159,7 +189,20 @@ impl Caller {
         }
         grants.retain(|held| held.grant.org_id.as_ref().is_none_or(|org| !moved.contains(org)));
         let credential = Some(Box::new(credential) as _);
-        let named = Named { principal, signed_in, grants, session, until, moved, credential };
+        let idle_timeout_ms = match &session {
+            Some(session) => Some(IdleTimeouts::read(state)?.of(state, session)?),
+            None => None,
+        };
+        let named = Named {
+            principal,
+            signed_in,
+            grants,
+            session,
+            until,
+            idle_timeout_ms,
+            moved,
+            credential,
+        };
         Ok(Self::Named(Arc::new(named)))
     }
 
@@ -172,6 +215,7 @@ impl Caller {
             grants: vec![HeldGrant { grant, binding_id: None }],
             session: None,
             until: u64::MAX,
+            idle_timeout_ms: None,
             moved: Vec::new(),
             // Anything that revalidates the caller fails.
             credential: None,

@@ -101,6 +101,7 @@ fn field_of_a_newer_gateway_is_reported_instead_of_dropped() {
                     },
                 }]),
                 "/session" => json!({ "name": "a", "principal": "a", "method": "open", "groups": [], "grants": [], "now": 1 }),
+                "/session/methods" => json!({ "providers": [] }),
                 "/orgs/acme/history" => json!({ "revision": 1 }),
                 "/orgs/acme/two-person-rule" => json!({ "enabled": false }),
                 _ => json!([]),

@@ -6,6 +6,7 @@ mod card_issuer;
 mod card_proxy;
 mod cards;
 mod command_line;
+mod controls;
 mod dex;
 #[cfg(feature = "saml")]
 mod keycloak;

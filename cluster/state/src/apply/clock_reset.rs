@@ -106,9 +106,7 @@ fn keep_expired(work: &mut ApplyContext<'_>, right_until: u64, to: u64) -> Decid
         }
         true
     })?;
-    rewrite(work, Space::Session, |session: &mut Session| {
-        !stays_expired(session.last_used_at, session.idle_until())
-    })?;
+    access::delete_sessions(work, |session, until| stays_expired(session.last_used_at, until))?;
     rewrite(work, Space::Approval, |approval: &mut Approval| {
         !stays_expired(approval.requested_at, approval.expires_at())
     })?;

@@ -57,6 +57,7 @@ mod relocation;
 mod repair;
 pub mod restore;
 mod sealing;
+mod security_settings;
 mod settings;
 mod sink;
 mod sink_history;
@@ -388,6 +389,7 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
             Extension::ChangeFormationSettings(command) => {
                 formation_settings::change(work, command)
             }
+            Extension::ChangeSecuritySettings(command) => security_settings::change(work, command),
             Extension::SetPolicies(command) => content::set_policies(work, command),
             Extension::ChangeDocument(command) => content::change_document(work, command),
             Extension::ContinueErasure(command) => erasure::continue_erasure(work, &command),

@@ -5,18 +5,20 @@ use minicbor::{Decode, Encode};
 use super::formation_settings::ChangeFormationSettings;
 use super::maintenance::{ChangeClock, ContinueDeletion};
 use super::recovery::{ChangeRecovery, RecordUptime};
+use super::security_settings::ChangeSecuritySettings;
 use super::{
     ChangeCoverage, ChangeDirectory, ChangeDocument, ChangeLinks, ChangePresence, ChangeTrust,
-    Command, ConfirmStop, ContinueErasure, MoveOrganization, NotifierUpdate, Relearn,
-    ReportCoverage, ReportLinks, ReportNotifier, ReportPresence, SendDeletions, SetApplicationKey,
-    SetAuditRetention, SetNotifier, SetPolicies, SetSinkDecoding, TrimAudit, TrimPastVersions,
-    TrustChange,
+    Command, ConfirmStop, ContinueErasure, CoverageUpdate, MoveOrganization, NotifierUpdate,
+    Relearn, ReportCoverage, ReportLinks, ReportNotifier, ReportPresence, SendDeletions,
+    SetApplicationKey, SetAuditRetention, SetNotifier, SetPolicies, SetSinkDecoding, TrimAudit,
+    TrimPastVersions, TrustChange,
 };
+use crate::record::Opening;
 use crate::version_gates::{
-    CLOCK_GAPS_FROM, CLOCK_JUMPS_FROM, COVERAGE_FROM, DELETION_STEPS_FROM, DEVICE_KEYS_FROM,
-    ERASURE_RECORDS_FROM, FORMATION_SETTINGS_FROM, LINKS_FROM, POLICIES_FROM, POSITION_FIELDS_FROM,
-    PRESENCE_FROM, PROBLEM_ENDINGS_FROM, RECOVERY_FROM, RECOVERY_LOG_FROM, RETENTION_FROM,
-    UPTIME_FROM,
+    CLOCK_GAPS_FROM, CLOCK_JUMPS_FROM, COVERAGE_FROM, DELETION_STEPS_FROM, DELIVERY_PERIODS_FROM,
+    DEVICE_KEYS_FROM, DEVICE_NAMES_FROM, ERASURE_RECORDS_FROM, FORMATION_SETTINGS_FROM, LINKS_FROM,
+    POLICIES_FROM, POSITION_FIELDS_FROM, PRESENCE_FROM, PROBLEM_ENDINGS_FROM, RECOVERY_FROM,
+    RECOVERY_LOG_FROM, RETENTION_FROM, SECURITY_SETTINGS_FROM, UPTIME_FROM,
 };
 
 /// The content of [`Command::Extension`].
@@ -59,6 +61,8 @@ pub enum Extension {
     ChangeClock(#[n(0)] ChangeClock),
     #[n(25)]
     ChangeRecovery(#[n(0)] ChangeRecovery),
+    #[n(27)]
+    ChangeSecuritySettings(#[n(0)] ChangeSecuritySettings),
     // Leader-only commands.
     #[n(1)]
     ReportLinks(#[n(0)] ReportLinks),
@@ -92,6 +96,7 @@ impl Extension {
                 RECOVERY_LOG_FROM
             }
             Self::ChangeDocument(ChangeDocument { terms: Some(_), .. }) => ERASURE_RECORDS_FROM,
+            Self::ChangeSecuritySettings(_) => SECURITY_SETTINGS_FROM,
             Self::RecordUptime(_) => UPTIME_FROM,
             Self::SetPolicies(SetPolicies { policies, .. })
                 if policies
@@ -101,6 +106,8 @@ impl Extension {
                 POSITION_FIELDS_FROM
             }
             Self::TrimPastVersions(TrimPastVersions { before: Some(_), .. }) => RETENTION_FROM,
+            Self::ChangePresence(ChangePresence { derived_names: Some(_), .. })
+            | Self::ChangeLinks(ChangeLinks { derived_names: Some(_), .. }) => DEVICE_NAMES_FROM,
             Self::ChangePresence(change) if change.changes_keys() => DEVICE_KEYS_FROM,
             Self::ContinueDeletion(_) => DELETION_STEPS_FROM,
             Self::ChangeFormationSettings(_) => FORMATION_SETTINGS_FROM,
@@ -116,6 +123,12 @@ impl Extension {
             | Self::Relearn(_)
             | Self::MoveOrganization(_)
             | Self::ConfirmStop(_) => RECOVERY_FROM,
+            Self::ReportCoverage(ReportCoverage {
+                update:
+                    CoverageUpdate::Withheld(_)
+                    | CoverageUpdate::Opened(Opening { location: Some(_), .. }),
+                ..
+            }) => DELIVERY_PERIODS_FROM,
             Self::ChangeCoverage(_) | Self::SendDeletions(_) | Self::ReportCoverage(_) => {
                 COVERAGE_FROM
             }

@@ -37,6 +37,7 @@ mod relocation;
 mod rotation;
 mod rule;
 mod sealing;
+pub(crate) mod security_settings;
 mod settings;
 mod sink;
 pub mod version;

@@ -27,7 +27,8 @@
 //!               permanent records of erasures, the recovery log, the uptime of formations, a limit on kept versions,
 //!               position fields in collection policies
 //!   version 11  the predecessors of a cluster, the order of rotations, forced releases in each organization's audit log,
-//!               gaps of the clock, forced resets of the clock
+//!               gaps of the clock, forced resets of the clock, the delivery periods and withheld content of sinks, audit entries that name devices and publications,
+//!               security settings
 //! ```
 //!
 //! # Adding a command or a new form of one

@@ -56,17 +56,19 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
         ChangeDocument(c) => {
             let key = c.document.as_str();
             let target = Target::in_formation("document", &c.org_id, &c.app_id, key);
-            match c.action {
+            match &c.action {
                 DocumentAction::Erase => {
                     let audit = Named(Action::UpdateFormation, Name::EraseDocument).on(target);
                     let approval =
                         change(format!("erase the document {} of {}", quoted(key), c.app_id));
                     client(DestroysData, audit, Role(Operation::ChangeRetention), approval)
                 }
-                // This picks one of the versions that the devices hold, as any device's next write could.
-                DocumentAction::Resolve(_) => {
+                // Unless the version is withheld, this does no more than any device's next write could.
+                DocumentAction::Resolve(heads) => {
                     let audit = Named(Action::UpdateFormation, Name::ResolveDivergence).on(target);
-                    client(Grows, audit, Role(Operation::UpdateFormation), Never)
+                    let chosen = heads.as_deref().map(|heads| Change::Resolution(c, heads));
+                    let approval = chosen.map_or(Never, Reviewed);
+                    client(Grows, audit, Role(Operation::UpdateFormation), approval)
                 }
             }
         }
@@ -80,6 +82,7 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
             client(effect, audit, Role(Operation::ExportCredentials), Never)
         }
         ChangeTrust(c) => change_trust(c),
+        // The approval to delete the formation has covered its documents.
         SendDeletions(c) => {
             let audit = Named(Action::DeleteFormation, Name::SendDeletions);
             let target = Target::formation(&c.org_id, &c.app_id);
@@ -184,6 +187,11 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
                     Never,
                 ),
             }
+        }
+        ChangeSecuritySettings(_) => {
+            let audit = Named(Action::UpdateSettings, Name::ChangeSecuritySettings);
+            let target = Target::new(None, "settings");
+            client(Grows, audit.on(target), Role(Operation::UpdateSettings), Never)
         }
         ChangeRecovery(c) => change_recovery(c),
         RecordUptime(c) => leader(Coordinates, c.fence),

@@ -29,6 +29,7 @@ macro_rules! names {
 names! {
     SetHistoryRetention = "set_history_retention",
     SetAuditRetention = "set_audit_retention",
+    ChangeSecuritySettings = "change_security_settings",
     RecordClockJump = "record_clock_jump",
     ConfirmClock = "confirm_clock",
     ResetClock = "reset_clock",
@@ -56,6 +57,7 @@ names! {
     RemoveApplicationKey = "remove_application_key",
     EraseDocument = "erase_document",
     ResolveDivergence = "resolve_divergence",
+    PublishWithheldVersion = "publish_withheld_version",
     StartRotation = "start_rotation",
     FinishRotation = "finish_rotation",
     ConfirmDevices = "confirm_devices",

@@ -76,6 +76,8 @@ pub enum OwnedRow {
     RecoveryDestinations,
     /// The periods that the cluster's clock has skipped.
     ClockGaps,
+    /// The cluster's security settings.
+    SecuritySettings,
 }
 
 impl OwnedRow {
@@ -106,6 +108,7 @@ impl OwnedRow {
             Self::Deletions => &kinds::PENDING_DELETIONS,
             Self::ClockJump => &kinds::CLOCK_JUMP,
             Self::ClockGaps => &kinds::CLOCK_GAPS,
+            Self::SecuritySettings => &kinds::SECURITY_SETTINGS,
             Self::PurgedCredentials => &kinds::PURGED_CREDENTIALS,
             Self::ErasedDocuments => &kinds::ERASED_DOCUMENT,
             Self::VersionLimit => &kinds::VERSION_LIMIT,

@@ -4,8 +4,9 @@ use minicbor::Decode;
 
 use super::restore::all_formations;
 use super::scan_records;
+use super::security_settings::IdleTimeouts;
 use crate::keys;
-use crate::record::{ApiToken, Approval, Directory, Due, EnrollmentToken, Session};
+use crate::record::{ApiToken, Approval, Directory, Due, EnrollmentToken};
 use crate::space::{ReadError, Reader, Space};
 
 /// Returns the first Unix time in ms after `after` at which a stored credential expires. Reads all credentials except
@@ -16,7 +17,7 @@ pub fn next_expiry(reader: &dyn Reader, after: u64) -> Result<Option<u64>, ReadE
         token.previous.into_iter().chain([token.secret]).map(|secret| secret.until)
     })?;
     search.scan(Space::Directory, |directory: Directory| [directory.secret.until])?;
-    search.scan(Space::Session, |session: Session| [session.idle_until()])?;
+    search.consider(IdleTimeouts::all_sessions(reader)?.into_iter().map(|(_, until)| until));
     search.scan(Space::Approval, |approval: Approval| [approval.expires_at()])?;
     search.scan(Space::EnrollmentToken, |token: EnrollmentToken| token.expires_at)?;
     for formation in all_formations(reader)? {

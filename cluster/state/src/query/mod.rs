@@ -9,7 +9,7 @@ mod audit;
 mod audit_retention;
 mod cluster;
 mod content;
-mod coverage;
+pub(crate) mod coverage;
 mod dead_letter;
 pub(crate) mod device_keys;
 mod directory;
@@ -36,6 +36,7 @@ pub(crate) mod restore;
 mod rotation;
 mod rule;
 mod sealing;
+pub(crate) mod security_settings;
 mod sink;
 
 use minicbor::Decode;

@@ -8,7 +8,7 @@ use crate::ids::{Hash32, ScopedId};
 
 /// Maximum number of API tokens per organization, or for the platform; more are rejected.
 pub const API_TOKENS_MAX: usize = 1000;
-/// Session idle timeout, in ms.
+/// Default idle timeout of sessions, in ms.
 pub const SESSION_IDLE_MS: u64 = 30 * 60_000;
 /// Maximum session lifetime, in ms.
 pub const SESSION_LIFE_MS: u64 = 12 * 3_600_000;
@@ -132,7 +132,7 @@ impl Session {
         self.created_at.saturating_add(SESSION_LIFE_MS).min(ends_at.unwrap_or(u64::MAX))
     }
 
-    /// Returns when the session expires if it stays idle, in Unix ms.
+    /// Returns when the session expires if it stays idle and the cluster has the default timeout, in Unix ms.
     pub fn idle_until(&self) -> u64 {
         self.last_used_at.saturating_add(SESSION_IDLE_MS).min(self.expires_at())
     }

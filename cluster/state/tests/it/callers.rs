@@ -32,7 +32,7 @@ pub(crate) fn holder(name: &str) -> Holder {
     Holder::Person { person: person(name), provider_session: Some("sid".into()) }
 }
 
-fn session_id(number: usize) -> ScopedId {
+pub(crate) fn session_id(number: usize) -> ScopedId {
     id(&format!("acme:{}{number}", Session::id_prefix("admin")))
 }
 
@@ -107,7 +107,7 @@ pub(crate) fn story() -> Vec<ChangeAccess> {
 }
 
 /// `acme` with a provider, a binding, an API token and a session.
-fn prepared() -> Cluster {
+pub(crate) fn prepared() -> Cluster {
     let mut cluster = Cluster::with_acme();
     for change in story().into_iter().take(4) {
         cluster.done(change.into());

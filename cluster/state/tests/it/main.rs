@@ -20,6 +20,7 @@ mod evidence;
 mod golden;
 mod history;
 mod idempotency;
+mod idle_timeouts;
 mod images;
 mod import;
 mod ingress;

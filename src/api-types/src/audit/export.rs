@@ -9,6 +9,8 @@ use utoipa::ToSchema;
 
 use super::entry::{AuditEntryView, summary};
 
+/// The column or field of an export that holds the classification banner's text.
+pub const BANNER_FIELD: &str = "classification_banner";
 /// The first line of a CSV file. Without the byte order mark, Excel misreads non-ASCII names.
 const CSV_HEADER: &str = "\u{feff}chain,number,time,principal,method,source,request_id,action,target,result,count,details,previous,hash\r\n";
 
@@ -33,6 +35,25 @@ impl ExportFormat {
 
     /// Serializes a batch of entries as lines.
     pub fn lines(self, entries: impl Iterator<Item = AuditEntryView>) -> io::Result<Vec<u8>> {
+        self.marked_lines(entries, None)
+    }
+
+    /// Returns the text that precedes [`Self::marked_lines`].
+    pub fn marked_preamble(self, banner: Option<&str>) -> String {
+        let (_, _, preamble) = self.framing();
+        match (self, banner) {
+            (Self::Csv, Some(_)) => format!("{},{BANNER_FIELD}\r\n", preamble.trim_end()),
+            _ => preamble.to_owned(),
+        }
+    }
+
+    /// Like [`Self::lines`], with the classification banner's text as the last column of CSV. A line of JSON stays
+    /// the entry that was hashed.
+    pub fn marked_lines(
+        self,
+        entries: impl Iterator<Item = AuditEntryView>,
+        banner: Option<&str>,
+    ) -> io::Result<Vec<u8>> {
         let mut lines = Vec::new();
         match self {
             Self::Jsonl => {
@@ -46,7 +67,8 @@ impl ExportFormat {
                     .terminator(csv::Terminator::CRLF)
                     .from_writer(&mut lines);
                 for entry in entries {
-                    table.write_record(cells(entry).map(|cell| escape_formulas(&cell)))?;
+                    let cells = cells(entry).into_iter().chain(banner.map(str::to_owned));
+                    table.write_record(cells.map(|cell| escape_formulas(&cell)))?;
                 }
                 table.flush()?;
             }
@@ -77,8 +99,12 @@ fn cells(entry: AuditEntryView) -> [String; 14] {
 }
 
 /// Prefixes an apostrophe to text that a spreadsheet would evaluate as a formula. In many locales, spreadsheets
-/// split lines at semicolons or tabs, so a cell can also start after one of those.
+/// split lines at semicolons or tabs, so a cell can also start after one of those. A cell that is only a number in
+/// plain form, such as `-33.86`, is no formula.
 pub fn escape_formulas(cell: &str) -> String {
+    if is_plain_number(cell.trim_matches(' ')) {
+        return cell.to_owned();
+    }
     let mut safe = String::with_capacity(cell.len());
     for part in cell.split_inclusive([';', '\t', '\r', '\n']) {
         let start = part.trim_start_matches(|first: char| first.is_whitespace() || first == '"');
@@ -88,4 +114,15 @@ pub fn escape_formulas(cell: &str) -> String {
         safe.push_str(part);
     }
     safe
+}
+
+/// Whether text is a decimal number without an exponent. `+4930123` isn't, because a spreadsheet would drop the plus
+/// from a phone number.
+fn is_plain_number(text: &str) -> bool {
+    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    match unsigned.split_once('.') {
+        Some((whole, fraction)) => (whole.is_empty() || is_digits(whole)) && is_digits(fraction),
+        None => is_digits(unsigned) && !text.starts_with('+'),
+    }
 }

@@ -39,6 +39,16 @@ pub struct SignInQuery {
     pub return_to: Option<String>,
 }
 
+/// The acceptance of the sign-in notice.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct NoticeQuery {
+    /// The `id` of the notice in `GET /session/methods`, once the user has accepted it. Required if there is a notice.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accept_notice: Option<String>,
+}
+
 /// The sign-in that a SAML request belongs to. The gateway generates both values.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -24,9 +25,13 @@ pub struct FormationSettings {
 impl FormationSettings {
     /// Decodes the stored settings, which are JSON by name. Ignores those that a later release has written.
     pub fn from_stored(stored: &BTreeMap<String, String>) -> Self {
-        let value = |(name, json): (&String, &String)| {
-            Some((name.clone(), serde_json::from_str::<Value>(json).ok()?))
-        };
-        Self::deserialize(Value::from_iter(stored.iter().filter_map(value))).unwrap_or_default()
+        decode_stored(stored)
     }
+}
+
+pub(super) fn decode_stored<T: DeserializeOwned + Default>(stored: &BTreeMap<String, String>) -> T {
+    let value = |(name, json): (&String, &String)| {
+        Some((name.clone(), serde_json::from_str::<Value>(json).ok()?))
+    };
+    T::deserialize(Value::from_iter(stored.iter().filter_map(value))).unwrap_or_default()
 }

@@ -3,7 +3,7 @@
 use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
-use peat_gateway_api_types::query::{ListQuery, MineQuery, OwnerQuery, PageQuery};
+use peat_gateway_api_types::query::{ListQuery, MineQuery, NoticeQuery, OwnerQuery, PageQuery};
 use peat_gateway_api_types::{OpenSessionView, SessionView, SignOutBody, SignedOutView};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::Reply;
@@ -15,7 +15,7 @@ use crate::auth::BACKGROUND;
 use crate::bearer::bearer;
 use crate::convert::sessions::session_view;
 use crate::origin::Origin;
-use crate::request::{Empty, Ids, OptionalBody, ReadRequest, WriteRequest};
+use crate::request::{Empty, Ids, OptionalBody, ReadRequest, WriteRequest, WriteRequestWithQuery};
 use crate::response::{ApiResponse, HandlerResult};
 use crate::selection::Selection;
 use crate::{Api, cookie};
@@ -50,14 +50,16 @@ async fn get_session(
     post,
     path = "/session",
     tag = "access",
+    params(NoticeQuery),
     responses((status = 201, body = SessionView))
 )]
 async fn create_session(
     State(api): State<Api>,
     Extension(origin): Extension<Origin>,
     headers: HeaderMap,
-    request: WriteRequest<Empty>,
+    WriteRequestWithQuery(request, notice): WriteRequestWithQuery<Empty, NoticeQuery>,
 ) -> HandlerResult<SessionView> {
+    api.service.settings.require_acceptance(&notice).await?;
     let reply = api
         .service
         .sessions

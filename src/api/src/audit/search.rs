@@ -190,12 +190,15 @@ async fn export_audit(
     let permit = api.service.capacity.streams.take()?;
     let Reply { value: export, index } =
         AuditSearches(&api.service.audit).export(&request.call, org, search).await?;
-    let parts = stream::try_unfold((export, permit), move |(mut export, permit)| async move {
+    let banner = api.service.settings.banner().await?.map(|banner| banner.text);
+    let preamble = format.marked_preamble(banner.as_deref());
+    let progress = (export, banner, permit);
+    let parts = stream::try_unfold(progress, move |(mut export, banner, permit)| async move {
         let page = export.next().await.map_err(io::Error::other)?;
-        page.map(|page| format.lines(views(page)).map(|lines| (lines, (export, permit))))
-            .transpose()
+        let lines = page.map(|page| format.marked_lines(views(page), banner.as_deref()));
+        lines.map(|lines| lines.map(|lines| (lines, (export, banner, permit)))).transpose()
     });
-    let (media_type, extension, preamble) = format.framing();
+    let (media_type, extension, _) = format.framing();
     let name = format!("audit-{}-{index}.{extension}", org.unwrap_or(CLUSTER_CHAIN));
     let headers = [
         (INDEX, index.to_string()),
@@ -203,6 +206,6 @@ async fn export_audit(
         (header::CACHE_CONTROL, "no-store".to_owned()),
         (header::CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\"")),
     ];
-    let body = stream::iter([Ok(preamble.as_bytes().to_vec())]).chain(parts);
+    let body = stream::iter([Ok(preamble.into_bytes())]).chain(parts);
     Ok((headers, Body::from_stream(body)).into_response())
 }

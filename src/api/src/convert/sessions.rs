@@ -1,10 +1,10 @@
 //! Conversions for sessions.
 
 use peat_gateway_api_types::{HolderView, SessionView};
-use peat_gateway_control::access::{SignedIn, use_is_due};
+use peat_gateway_control::access::SignedIn;
 use peat_gateway_control::{Caller, Resource};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::record::{Role, Session};
+use peat_gateway_state::record::Role;
 
 use super::grants::{configured_grant_view, held_grant_view};
 
@@ -26,17 +26,12 @@ pub(crate) fn session_view(caller: &Caller, extends_session: bool) -> SessionVie
         Caller::Open => vec![configured_grant_view("open", is_allowed)],
         _ => vec![configured_grant_view(Role::PlatformAdmin.name(), is_allowed)],
     };
-    let mut session = named.and_then(|named| named.session.clone());
-    if let Some(session) =
-        session.as_mut().filter(|session| extends_session && use_is_due(session.last_used_at, now))
-    {
-        session.last_used_at = now;
-    }
+    let session = named.and_then(|named| named.session.as_ref());
     SessionView {
         holder,
         grants,
         expires_at: named.map(|named| named.until),
-        idle_until: session.as_ref().map(Session::idle_until),
+        idle_until: named.and_then(|named| named.idle_until(extends_session.then_some(now))),
         session_id: session.map(|session| session.id.to_string()),
         now,
     }

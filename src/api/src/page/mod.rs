@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 
 use super::etag_and_gzip::{accepts, has_tag};
-use super::{Api, problem, security_headers};
+use super::{Api, marking, problem, security_headers};
 use source::Asset;
 pub use source::Ui;
 pub(crate) use tiles::MapTiles;
@@ -44,10 +44,18 @@ pub(super) async fn fallback(method: Method, uri: Uri, headers: HeaderMap) -> Re
 }
 
 async fn page(State(api): State<Api>, uri: Uri, request_headers: HeaderMap) -> Response {
+    let ui = api.ui.clone();
     let reading = tokio::task::spawn_blocking(move || {
-        api.ui.asset(uri.path().strip_prefix(ROOT).unwrap_or_default())
+        ui.asset(uri.path().strip_prefix(ROOT).unwrap_or_default())
     });
     let mut response = match reading.await.unwrap_or_else(|panic| Err(panic.into())) {
+        // The UI fetches the banner by itself.
+        Ok(asset)
+            if asset.is_placeholder()
+                && let Ok(Some(banner)) = api.service.settings.banner().await =>
+        {
+            marking::mark_page(respond(asset, &HeaderMap::new()), &banner).await
+        }
         Ok(asset) => respond(asset, &request_headers),
         Err(error) => {
             let text = format!(

@@ -17,6 +17,9 @@ const HTML: &str = "text/html; charset=utf-8";
 /// The content security policy for a directory without a `policy` file: only same-origin resources may load.
 const FOLDER_POLICY: &str = "default-src 'self' 'unsafe-inline'; img-src 'self' data:; base-uri 'self'; frame-ancestors 'none'";
 
+/// The page of a binary that was built without its UI.
+const UNBUILT: &str = include_str!("unbuilt.html");
+
 /// The page embedded in the binary. `build.rs` leaves the files empty if the UI wasn't built.
 static EMBEDDED: LazyLock<Asset> = LazyLock::new(|| {
     let brotli = Bytes::from_static(include_bytes!(concat!(env!("OUT_DIR"), "/index.html.br")));
@@ -24,11 +27,7 @@ static EMBEDDED: LazyLock<Asset> = LazyLock::new(|| {
     policy(include_str!(concat!(env!("OUT_DIR"), "/policy")))
         .and_then(|policy| Asset::packed(Some(brotli), gzip, policy))
         .unwrap_or_else(|_| {
-            Asset::new(
-                include_str!("unbuilt.html").into(),
-                HTML,
-                HeaderValue::from_static(DENY_ALL_POLICY),
-            )
+            Asset::new(UNBUILT.into(), HTML, HeaderValue::from_static(DENY_ALL_POLICY))
         })
 });
 
@@ -77,6 +76,11 @@ impl Ui {
 }
 
 impl Asset {
+    /// Whether this is the page that stands in for the UI.
+    pub(super) fn is_placeholder(&self) -> bool {
+        self.plain == UNBUILT
+    }
+
     fn new(plain: Bytes, content_type: &'static str, policy: HeaderValue) -> Self {
         Self { hash: fingerprint(&plain), plain, encoded: Vec::new(), content_type, policy }
     }

@@ -6,8 +6,8 @@ use axum::http::header::{ACCEPT, CACHE_CONTROL, LOCATION, REFERRER_POLICY, SET_C
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{AppendHeaders, Html, IntoResponse, Response};
-use peat_gateway_api_types::query::{SignInMethodsQuery, SignInQuery};
-use peat_gateway_api_types::{ProviderKind, SignInMethod, SignInMethods};
+use peat_gateway_api_types::query::{NoticeQuery, SignInMethodsQuery, SignInQuery};
+use peat_gateway_api_types::{ProviderKind, SignInMethod, SignInPage};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::Error;
 use peat_gateway_control::providers::{self, Destination, StoredProvider, TICKET_LIFE_S};
@@ -16,6 +16,7 @@ use utoipa_axum::routes;
 
 use super::programs::Form;
 use crate::client_certificate::ClientChain;
+use crate::marking::escape_html;
 use crate::origin::Origin;
 use crate::problem::Failure;
 use crate::request::{self, Ids, ReadRequest, WriteRequest};
@@ -29,18 +30,19 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(take_redirected_answer, take_posted_answer))
 }
 
-/// Lists the providers available for sign-in. The response reveals no organization other than `org_id`.
+/// Lists the providers available for sign-in, with the sign-in notice and the classification banner. The response reveals
+/// no organization other than `org_id`.
 #[utoipa::path(
     get,
     path = "/session/methods",
     tag = "providers",
     params(SignInMethodsQuery),
-    responses((status = 200, body = SignInMethods))
+    responses((status = 200, body = SignInPage))
 )]
 async fn list_sign_in_methods(
     State(api): State<Api>,
     request: ReadRequest<SignInMethodsQuery>,
-) -> HandlerResult<SignInMethods> {
+) -> HandlerResult<SignInPage> {
     let reply = api
         .service
         .sign_in
@@ -52,8 +54,12 @@ async fn list_sign_in_methods(
         display_name: definition.display_name,
         login_url: api.service.providers.url("login", &record.name),
     };
-    Ok(ApiResponse::of(reply, |all| SignInMethods {
-        providers: all.into_iter().map(method).collect(),
+    let mut page = SignInPage::default();
+    page.notice = api.service.settings.notice().await?;
+    page.banner = api.service.settings.banner().await?;
+    Ok(ApiResponse::of(reply, |all| {
+        page.providers = all.into_iter().map(method).collect();
+        page
     }))
 }
 
@@ -62,7 +68,7 @@ async fn list_sign_in_methods(
     get,
     path = "/session/login/{provider}",
     tag = "providers",
-    params(SignInQuery),
+    params(SignInQuery, NoticeQuery),
     responses((status = 303, description = "Redirect to the provider or to the UI"))
 )]
 async fn begin_sign_in(
@@ -70,11 +76,12 @@ async fn begin_sign_in(
     Ids(provider): Ids<String>,
     Extension(origin): Extension<Origin>,
     parts: Parts,
-    request: ReadRequest<SignInQuery>,
+    request: ReadRequest<(SignInQuery, NoticeQuery)>,
 ) -> Response {
     let begun = async {
-        let destination =
-            Destination::page(request.parameters.return_to.as_deref().unwrap_or("/_/"))?;
+        let (SignInQuery { return_to }, notice) = &request.parameters;
+        api.service.settings.require_acceptance(notice).await?;
+        let destination = Destination::page(return_to.as_deref().unwrap_or("/_/"))?;
         let same_site = match api.service.sign_in.provider_kind(&provider).await? {
             ProviderKind::Oidc => "; SameSite=Lax",
             // A SAML response is a cross-site POST. Browsers accept `None` only together with `Secure`.
@@ -177,7 +184,7 @@ fn redirect<const N: usize>(location: String, cookies: [String; N]) -> Response 
 
 /// Returns an HTML error page to a browser, and the usual problem document to other clients.
 pub(super) fn failed(headers: &HeaderMap, error: Error) -> Response {
-    let why = error.detail.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let why = escape_html(&error.detail);
     let failure = Failure(error).into_response();
     if !headers.get(ACCEPT).is_some_and(|accepted| accepted.as_bytes().starts_with(b"text/html")) {
         return failure;

@@ -5,6 +5,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
+use peat_gateway_api_types::query::NoticeQuery;
 use peat_gateway_api_types::{RedeemBody, Redeemed, TerminalBody, TerminalSignIn};
 use peat_gateway_control::providers::{self, Destination, NewSession, PendingSignIn};
 use peat_gateway_control::{Error, Kind, Reply};
@@ -15,7 +16,9 @@ use utoipa_axum::routes;
 use crate::Api;
 use crate::client_certificate::ClientChain;
 use crate::problem::Failure;
-use crate::request::{Body, Empty, FromBody, Ids, OptionalBody, WriteRequest};
+use crate::request::{
+    Body, Empty, FromBody, Ids, OptionalBody, WriteRequest, WriteRequestWithQuery,
+};
 use crate::response::{ApiResponse, HandlerResult};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -41,14 +44,16 @@ impl FromBody for Form {
     post,
     path = "/session/login/{provider}",
     tag = "providers",
+    params(NoticeQuery),
     request_body = TerminalBody,
     responses((status = 200, body = TerminalSignIn))
 )]
 async fn begin_terminal_sign_in(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
-    request: WriteRequest<Body<TerminalBody>>,
+    WriteRequestWithQuery(request, notice): WriteRequestWithQuery<Body<TerminalBody>, NoticeQuery>,
 ) -> HandlerResult<TerminalSignIn> {
+    api.service.settings.require_acceptance(&notice).await?;
     let terminal = Destination::Terminal(request.body.0.port);
     let PendingSignIn { url, state, ticket } =
         api.service.sign_in.begin(&provider, terminal).await?;
@@ -60,13 +65,15 @@ async fn begin_terminal_sign_in(
     post,
     path = "/session/device/{provider}",
     tag = "providers",
+    params(NoticeQuery),
     responses((status = 200, body = DeviceCode))
 )]
 async fn begin_sign_in_by_code(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
-    _order: WriteRequest<Empty>,
+    WriteRequestWithQuery(_request, notice): WriteRequestWithQuery<Empty, NoticeQuery>,
 ) -> HandlerResult<DeviceCode> {
+    api.service.settings.require_acceptance(&notice).await?;
     Ok(uncached(&api, api.service.sign_in.begin_device_code(&provider).await?))
 }
 
@@ -75,6 +82,7 @@ async fn begin_sign_in_by_code(
     post,
     path = "/session/token/{provider}",
     tag = "providers",
+    params(NoticeQuery),
     request_body = RedeemBody,
     responses((status = 201, description = "Signed in", body = Redeemed), (status = 202, description = "Not approved yet", body = Redeemed))
 )]
@@ -82,8 +90,12 @@ async fn redeem_sign_in(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
     chain: Option<Extension<ClientChain>>,
-    request: WriteRequest<OptionalBody<RedeemBody>>,
+    WriteRequestWithQuery(request, notice): WriteRequestWithQuery<
+        OptionalBody<RedeemBody>,
+        NoticeQuery,
+    >,
 ) -> HandlerResult<Redeemed> {
+    api.service.settings.require_acceptance(&notice).await?;
     let WriteRequest { call, body: OptionalBody(body), .. } = request;
     let waiting = |status| Ok(uncached(&api, status).with_status(StatusCode::ACCEPTED));
     let opened = match (body.ticket, body.answer, body.device_code) {

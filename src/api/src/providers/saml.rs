@@ -12,6 +12,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::Api;
+use crate::marking::escape_html;
 use crate::problem::Failure;
 use crate::request::{Ids, ReadRequest};
 
@@ -47,9 +48,7 @@ async fn saml_request_form(
         Ok(form) => form,
         Err(error) => return super::browser::failed(&headers, error),
     };
-    let [action, request, state] = [action, request, state].map(|value| {
-        value.replace('&', "&amp;").replace('"', "&quot;").replace('<', "&lt;").replace('>', "&gt;")
-    });
+    let [action, request, state] = [action, request, state].map(|value| escape_html(&value));
     let page = format!(
         "<!doctype html><html lang=\"en\"><meta name=\"viewport\" content=\"width=device-width\">\
          <title>Signing in</title><main><form method=\"post\" action=\"{action}\">\

@@ -150,7 +150,7 @@ impl ApiTokens {
         call: &Call,
         listing: &Listing,
     ) -> Result<Reply<Page<ApiToken>>, Error> {
-        listing.page(&self.store, call, |_, _| true).await
+        listing.page(&self.store, call, |_, _, _| true).await
     }
 
     /// Returns whether the creators of these tokens still have access, in a state that includes `min_index`.

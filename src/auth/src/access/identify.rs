@@ -6,7 +6,7 @@ use peat_gateway_cluster::Consistency;
 use peat_gateway_config::Network;
 use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::ids::{Hash32, ScopedId};
-use peat_gateway_state::internal::ClockJump;
+use peat_gateway_state::internal::{ClockJump, IdleTimeouts};
 use peat_gateway_state::record::{
     ApiToken, GROUPS_MAX, Grant, Holder, PERSON_NAME_BYTES_MAX, Person, Provider, Role,
     SESSION_IDLE_MS, Session, is_plain_name,
@@ -122,7 +122,11 @@ pub(super) fn resolve(
     now: u64,
 ) -> Result<Caller, Error> {
     let Validated { signed_in, until, session } = check(state, credential, now)?;
-    if until <= now || session.as_ref().is_some_and(|session| session.idle_until() <= now) {
+    let idle_until = match &session {
+        Some(session) => IdleTimeouts::read(state)?.idle_until(state, session)?,
+        None => until,
+    };
+    if until.min(idle_until) <= now {
         return Err(expired_or_revoked());
     }
     let own = |grant| vec![HeldGrant { grant, binding_id: None }];

@@ -1,6 +1,7 @@
 //! Paginates role bindings, API tokens and sessions across all owners whose records the caller may read.
 
 use peat_gateway_service::internal::expiry_time;
+use peat_gateway_state::Reader;
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::keys::{self, KeyRange};
 use peat_gateway_state::query::{self, Scoped};
@@ -26,7 +27,7 @@ impl Listing {
         &self,
         store: &Store,
         call: &Call,
-        keep: fn(&T, u64) -> bool,
+        keep: fn(&dyn Reader, &T, u64) -> bool,
     ) -> Result<Reply<Page<T>>, Error> {
         let ranges = readable_ranges(call, self)?;
         let after = self.after.as_deref().map(ScopedId::parse).transpose().map_err(|_| {
@@ -51,7 +52,9 @@ impl Listing {
                     &range,
                     false,
                     &mut |_, record| {
-                        found.extend(Some(record).filter(|record| keep(record, now)));
+                        found.extend(
+                            Some(record).filter(|record| keep(snapshot.reader(), record, now)),
+                        );
                         found.len() <= self.limit
                     },
                 )?;

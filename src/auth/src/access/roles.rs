@@ -121,7 +121,7 @@ impl Roles {
         call: &Call,
         listing: &Listing,
     ) -> Result<Reply<Page<RoleBinding>>, Error> {
-        listing.page(&self.store, call, |_, _| true).await
+        listing.page(&self.store, call, |_, _, _| true).await
     }
 
     /// Returns whether a person may perform an operation, and why, using the same logic as real requests. For a

@@ -7,6 +7,7 @@ use peat_gateway_state::command::{
     ChangeAccess, ChangeLifecycle, EndProviderSessions, LIFECYCLE_FROM, OpenSession,
 };
 use peat_gateway_state::ids::{OrgId, ScopedId};
+use peat_gateway_state::internal::IdleTimeouts;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{
     Account, ApiToken, EnrollmentToken, GrantError, Grantee, Holder, Identity, Offboarded, Person,
@@ -107,8 +108,11 @@ impl Sessions {
                 ) || error.code == code::VERSION_NOT_ENABLED =>
             {
                 tracing::warn!(%error, source = call.source, "failed to store the admin session; issued a temporary signed session");
-                let now = expiry_time(self.store.read_local().await?.reader())?;
-                let id = ScopedId { org: None, id: (now + SESSION_IDLE_MS).to_string() };
+                let snapshot = self.store.read_local().await?;
+                let now = expiry_time(snapshot.reader())?;
+                // Its use can't be recorded, so it lasts no longer than an idle session would.
+                let life_ms = IdleTimeouts::read(snapshot.reader())?.admin_ms.min(SESSION_IDLE_MS);
+                let id = ScopedId { org: None, id: (now + life_ms).to_string() };
                 let bits = Zeroizing::new(Tokens::sign(token, &id.to_string()).0);
                 Ok(Reply {
                     value: Secret { purpose: Purpose::Interim, id, bits },
@@ -241,9 +245,13 @@ impl Sessions {
     /// The errors common to all reads.
     pub async fn list_own(&self, call: &Call) -> Result<Reply<Page<Session>>, Error> {
         let snapshot = self.store.read(call).await?;
-        let mut items = own_sessions(snapshot.reader(), &call.caller)?;
         let now = expiry_time(snapshot.reader())?;
-        items.retain(|session| is_live(session, now));
+        let mut items = Vec::new();
+        for session in own_sessions(snapshot.reader(), &call.caller)? {
+            if is_live(snapshot.reader(), &session, now) {
+                items.push(session);
+            }
+        }
         Ok(Reply { value: Page { items, more: false }, index: snapshot.index() })
     }
 }
@@ -322,8 +330,10 @@ fn own_sessions(state: &dyn Reader, caller: &Caller) -> Result<Vec<Session>, Err
     })
 }
 
-fn is_live(session: &Session, now: u64) -> bool {
-    now < session.idle_until()
+/// Whether to list a session. If its timeout can't be read, it is listed, so that it can still be revoked.
+fn is_live(state: &dyn Reader, session: &Session, now: u64) -> bool {
+    let until = IdleTimeouts::read(state).and_then(|timeouts| timeouts.idle_until(state, session));
+    now < until.unwrap_or(u64::MAX)
 }
 
 /// Returns the organization that owns a caller's sessions. `None` means the platform.

@@ -16,7 +16,7 @@ use super::{Authenticator, Caller, Credential, SignedIn};
 use crate::Error;
 use crate::store::Store;
 
-/// Minimum interval between updates of a session's or API token's last-used time, in ms.
+/// Minimum interval between updates of an API token's last-used time, in ms.
 const UPDATE_INTERVAL_MS: u64 = 5 * 60_000;
 /// Maximum number of people who are remembered to have an account. Beyond it, each is looked up again.
 const KNOWN_PEOPLE_MAX: usize = 10_000;
@@ -61,9 +61,8 @@ impl Authenticator {
             (_, Some(SignedIn::Person(person))) => self.create_account(caller, person),
             _ => {}
         }
-        if let Some(session) = caller.named().and_then(|named| named.session.as_ref())
+        if let Some(session) = caller.named().and_then(|named| named.session_to_extend(now))
             && !is_background
-            && is_old(session.last_used_at)
         {
             self.write_use(caller, &session.id, ChangeAccess::NoteSessionUse);
         }

@@ -13,8 +13,9 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::command::{ChangeAccess, ChangeLifecycle};
 use peat_gateway_state::ids::ScopedId;
+use peat_gateway_state::internal::IdleTimeouts;
 use peat_gateway_state::record::{Holder, Person, Provider, SealedSecret, Session, SessionBasis};
-use peat_gateway_state::{Command, Envelope, Reader, Space, keys, query};
+use peat_gateway_state::{Command, Envelope, Reader, query};
 
 use super::cache::CachedProvider;
 use super::session_secret::SessionSecret;
@@ -276,16 +277,14 @@ impl Providers {
 fn schedule(state: &dyn Reader, policy: Revalidation) -> Result<Vec<Scheduled>, Error> {
     let now = expiry_time(state)?;
     let mut sessions = Vec::new();
-    let mut keep = |_: &[u8], session: Session| {
-        if now < session.idle_until()
+    for (session, idle_until) in IdleTimeouts::all_sessions(state)? {
+        if now < idle_until
             && let Holder::Person { person, .. } = session.holder
             && let Some(basis) = session.basis
         {
             sessions.push((session.id, person.provider, basis));
         }
-        true
-    };
-    query::scan_records(state, Space::Session, &keys::full_range(), false, &mut keep)?;
+    }
     let mut is_trusted = BTreeMap::new();
     let mut scheduled = Vec::new();
     for (id, provider, basis) in sessions {

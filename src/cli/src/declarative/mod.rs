@@ -146,7 +146,10 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), Failure> {
     let lines: Vec<String> =
         omitted.map(|what| format!("#   {}\n", replace_invisible(&what))).collect();
     let omitted = lines.concat();
-    Ok(output::write(&format!("{text}# Not exported:\n{omitted}"))?)
+    let banner = crate::security::sign_in_page(&context.client).await?.banner;
+    let heading = banner.map(|banner| format!("# {}\n", replace_invisible(&banner.text)));
+    let heading = heading.unwrap_or_default();
+    Ok(output::write(&format!("{heading}{text}# Not exported:\n{omitted}"))?)
 }
 
 /// Prints how the cluster differs from the files. Needs only read permissions, and reads no secret.

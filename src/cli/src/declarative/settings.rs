@@ -5,7 +5,7 @@
 
 use peat_gateway_api_types::{
     AuditRetentionBody, CredentialNames, FormationSettings, LinkBudget, PresenceUpdate,
-    RenewalGrace, SettingsPatch, SinkDecoding, SinkType,
+    RenewalGrace, SecuritySettings, SettingsPatch, SinkDecoding, SinkType,
 };
 use peat_gateway_client::Request;
 use reqwest::Method;
@@ -140,6 +140,9 @@ settings! {
     /// The cluster's settings. An omitted one is not managed.
     cluster: SettingsPatch, of Platform, PATCH PATCH "settings", Shape::Patch, Secrets::None, ["settings:update"; 2],
         json!({ "idempotency_retention_ms": null, "journal_retention_ms": null, "upgrade": null });
+    /// The idle timeouts of sessions, the sign-in notice and the classification banner.
+    security: SecuritySettings, of Platform, PATCH PATCH "settings/security", Shape::Fields, Secrets::None,
+        ["settings:update"; 2], SecuritySettings::default();
     /// Where the audit log is forwarded.
     audit_forwarding: AuditForwarding, of Either, PUT PATCH "audit/forwarding", Shape::Optional("forwarding"),
         Secrets::Credentials, ["audit:forward"; 2],

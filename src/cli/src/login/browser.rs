@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::{StatusCode, Uri};
+use peat_gateway_api_types::query::NoticeQuery;
 use peat_gateway_api_types::{RedeemBody, Redeemed, TerminalBody, TerminalSignIn};
 use peat_gateway_client::{Client, requests};
 use peat_gateway_config::{Environment, Process};
@@ -29,12 +30,14 @@ const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(600);
 pub(super) async fn sign_in(
     client: &Client,
     provider: &str,
+    acceptance: &NoticeQuery,
+    banner: Option<String>,
     opens_browser: bool,
 ) -> Result<Redeemed, Failure> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let body = TerminalBody { port: listener.local_addr()?.port() };
     let TerminalSignIn { url, state, ticket } =
-        client.call(requests::begin_terminal_sign_in(provider, &body)).await?;
+        client.call(requests::begin_terminal_sign_in(provider, &body).query(acceptance)).await?;
     let url = parse_secure_url(&url)
         .map_err(|why| Failure::new(Exit::Failed, format!("the provider's URL {why}")))?;
     print_instruction(&format!("Sign in at {url}"));
@@ -44,14 +47,18 @@ pub(super) async fn sign_in(
         );
     }
     let (sender, mut receiver) = mpsc::channel(1);
+    let heading = banner.map(|text| text + "\n\n").unwrap_or_default();
     let router = Router::new().fallback(move |uri: Uri, form: String| async move {
         let response = uri.query().map_or(form, str::to_owned);
         // Browsers also request favicons, and any web page can send requests to this port.
         let is_ours = form_urlencoded::parse(response.as_bytes()).any(|(_, value)| value == state);
         if is_ours && sender.try_send(response).is_ok() {
-            (StatusCode::OK, "Close this page and go back to the terminal.")
+            (StatusCode::OK, heading + "Close this page and go back to the terminal.")
         } else {
-            (StatusCode::NOT_FOUND, "This is not the sign-in that the terminal is waiting for.")
+            (
+                StatusCode::NOT_FOUND,
+                heading + "This is not the sign-in that the terminal is waiting for.",
+            )
         }
     });
     tokio::spawn(async move { axum::serve(listener, router).await });
@@ -62,7 +69,7 @@ pub(super) async fn sign_in(
         ));
     };
     let body = RedeemBody { ticket: Some(ticket), answer: Some(response), device_code: None };
-    Ok(client.call(requests::redeem_sign_in(provider, &body)).await?)
+    Ok(client.call(requests::redeem_sign_in(provider, &body).query(acceptance)).await?)
 }
 
 pub(super) fn open(url: &str) -> std::io::Result<()> {

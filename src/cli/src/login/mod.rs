@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
-use peat_gateway_api_types::query::SignInMethodsQuery;
-use peat_gateway_api_types::{ProviderKind, RedeemBody, Redeemed, SignOutBody, SignedOutView};
+use peat_gateway_api_types::query::{NoticeQuery, SignInMethodsQuery};
+use peat_gateway_api_types::{
+    ProviderKind, RedeemBody, Redeemed, SignInNotice, SignOutBody, SignedOutView,
+};
 use peat_gateway_client::{Client, Error, requests};
 use peat_gateway_config::{Environment, Process};
 use peat_gateway_identity_types::oidc::parse_secure_url;
@@ -16,7 +18,7 @@ use serde_json::json;
 
 use super::output::Column;
 use super::stored_sessions::StoredSessions;
-use super::{Connection, Exit, Failure, exit_of};
+use super::{Connection, Exit, Failure, confirm, exit_of, security};
 
 /// Added to the polling interval when the provider returns `slow_down` (RFC 8628 §3.5).
 const SLOW_DOWN: Duration = Duration::from_secs(5);
@@ -41,6 +43,9 @@ pub struct Arguments {
     /// Print the URL to open on this machine instead of starting a browser
     #[arg(long, conflicts_with = "device_code")]
     no_browser: bool,
+    /// Accept the gateway's sign-in notice without a prompt; it is still printed
+    #[arg(long)]
+    accept_notice: bool,
 }
 
 /// Arguments of `logout`.
@@ -67,10 +72,20 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         (_, Some(name)) => name,
         (org, None) => only_provider(&client, org.as_deref()).await?,
     };
+    let page = security::sign_in_page(&client).await?;
+    let banner = page.banner.map(|banner| banner.text);
+    if let Some(banner) = &banner {
+        print_instruction(banner);
+    }
+    let mut acceptance = NoticeQuery::default();
+    if let Some(notice) = page.notice {
+        require_acceptance(&notice, arguments.accept_notice)?;
+        acceptance.accept_notice = Some(notice.id);
+    }
     let redeemed = if arguments.device_code {
-        with_device_code(&client, &provider).await?
+        with_device_code(&client, &provider, &acceptance).await?
     } else {
-        browser::sign_in(&client, &provider, !arguments.no_browser).await?
+        browser::sign_in(&client, &provider, &acceptance, banner, !arguments.no_browser).await?
     };
     let Redeemed::SignedIn { token, name, expires_at } = redeemed else {
         return Err(Failure::new(Exit::Failed, "the gateway's response has no session"));
@@ -132,6 +147,18 @@ pub(super) async fn logout(arguments: LogoutArguments) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Prints the notice, and fails unless the user accepts it.
+fn require_acceptance(notice: &SignInNotice, is_accepted: bool) -> Result<(), Failure> {
+    writeln!(std::io::stderr(), "{}\n", security::printable_lines(&notice.text))?;
+    if is_accepted || confirm::offer("Do you accept this notice?")? {
+        return Ok(());
+    }
+    Err(Failure::new(
+        Exit::Forbidden,
+        "not signed in, because the notice wasn't accepted; accept it at the prompt, or with --accept-notice",
+    ))
+}
+
 /// Returns the organization's only provider, or the platform's if the organization has none.
 async fn only_provider(client: &Client, org: Option<&str>) -> Result<String, Failure> {
     let query = SignInMethodsQuery { org_id: org.map(str::to_owned) };
@@ -157,8 +184,12 @@ async fn only_provider(client: &Client, org: Option<&str>) -> Result<String, Fai
     }
 }
 
-async fn with_device_code(client: &Client, provider: &str) -> Result<Redeemed, Failure> {
-    let code = client.call(requests::begin_sign_in_by_code(provider)).await?;
+async fn with_device_code(
+    client: &Client,
+    provider: &str,
+    acceptance: &NoticeQuery,
+) -> Result<Redeemed, Failure> {
+    let code = client.call(requests::begin_sign_in_by_code(provider).query(acceptance)).await?;
     print_instruction(&format!(
         "Open {} and enter the code {}",
         code.verification_uri, code.user_code
@@ -168,7 +199,7 @@ async fn with_device_code(client: &Client, provider: &str) -> Result<Redeemed, F
     let mut interval = Duration::from_secs(code.interval.max(1));
     while started.elapsed().as_secs() < code.expires_in {
         tokio::time::sleep(interval).await;
-        match client.call(requests::redeem_sign_in(provider, &body)).await {
+        match client.call(requests::redeem_sign_in(provider, &body).query(acceptance)).await {
             Ok(Redeemed::Pending) => {}
             Ok(Redeemed::SlowDown) => interval += SLOW_DOWN,
             Err(error) if exit_of(&error) == Exit::Unavailable => {

@@ -2,6 +2,7 @@
 
 mod clock;
 pub(crate) mod members;
+mod security;
 pub(crate) mod settings;
 pub(crate) mod status;
 pub(crate) mod stopping;

@@ -299,6 +299,16 @@ impl QueryExport {
         Ok(Some(part))
     }
 
+    /// Adds the classification banner's text, if the format has a place for it. Call this before the first part.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn mark(&mut self, banner: String) {
+        if let Some((_, export)) = &mut self.progress {
+            export.mark(banner);
+        }
+    }
+
     /// Returns why the export may not be what was meant.
     ///
     /// Internal: not part of the API.

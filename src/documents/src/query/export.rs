@@ -4,7 +4,7 @@ use std::io;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use peat_gateway_api_types::ObservedVersion;
-use peat_gateway_api_types::audit::export::escape_formulas;
+use peat_gateway_api_types::audit::export::{BANNER_FIELD, escape_formulas};
 use serde_json::json;
 use serde_json::value::to_raw_value;
 
@@ -76,6 +76,7 @@ pub struct Export {
     scan: Scan,
     format: Format,
     columns: Vec<String>,
+    banner: Option<String>,
     has_begun: bool,
     has_rows: bool,
 }
@@ -102,7 +103,15 @@ impl Export {
         }
         let mut columns = scan.query.fields.0.clone();
         columns.extend(std::mem::take(&mut scan.columns));
-        Ok(Self { scan, format, columns, has_begun: false, has_rows: false })
+        Ok(Self { scan, format, columns, banner: None, has_begun: false, has_rows: false })
+    }
+
+    /// Adds the classification banner's text: as the last column of CSV, or as a foreign member of GeoJSON.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn mark(&mut self, banner: String) {
+        self.banner = Some(banner);
     }
 
     /// Returns the scan, for its totals.
@@ -151,7 +160,10 @@ impl Export {
             csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(part);
         if is_first {
             let is_taken = |name: &str| self.columns.iter().any(|column| column == name);
-            let names = self.columns.iter().map(|path| escape_formulas(&own_name(path, is_taken)));
+            let banner = self.banner.as_ref().map(|_| BANNER_FIELD);
+            let reserved = Vec::from_iter(METADATA.into_iter().chain(banner));
+            let name = |path: &String| escape_formulas(&own_name(path, &reserved, is_taken));
+            let names = self.columns.iter().map(name).chain(banner.map(str::to_owned));
             table.write_record(METADATA.map(str::to_owned).into_iter().chain(names))?;
         }
         for row in rows {
@@ -159,7 +171,8 @@ impl Export {
             let cells = self
                 .columns
                 .iter()
-                .map(|path| fields::at(&members, path).map(cell).unwrap_or_default());
+                .map(|path| fields::at(&members, path).map(cell).unwrap_or_default())
+                .chain(self.banner.as_deref().map(text_cell));
             table.write_record(
                 [text_cell(&row.doc_id), time(row.last_modified)].into_iter().chain(cells),
             )?;
@@ -174,7 +187,11 @@ impl Export {
         is_first: bool,
     ) -> io::Result<()> {
         if is_first {
-            part.extend(b"{\"type\":\"FeatureCollection\",\"features\":[");
+            part.extend(b"{\"type\":\"FeatureCollection\",");
+            if let Some(banner) = &self.banner {
+                part.extend(format!("\"{BANNER_FIELD}\":{},", json!(banner)).bytes());
+            }
+            part.extend(b"\"features\":[");
         }
         for (at, row) in rows.iter().enumerate() {
             let point = row
@@ -185,7 +202,10 @@ impl Export {
             let mut properties = fields::members(&row.content);
             for (name, value) in METADATA.into_iter().zip([&key, &modified]) {
                 if let Some(own) = properties.insert(name.to_owned(), value) {
-                    properties.insert(own_name(name, |name| properties.contains_key(name)), own);
+                    properties.insert(
+                        own_name(name, &METADATA, |name| properties.contains_key(name)),
+                        own,
+                    );
                 }
             }
             let separator = if !self.has_rows && at == 0 { "" } else { "," };
@@ -213,9 +233,9 @@ fn write_line(part: &mut Vec<u8>, row: &ObservedVersion) -> io::Result<()> {
 }
 
 /// Returns the name for a document's own field, which gets a prefix if it is also that of the metadata.
-fn own_name(path: &str, is_taken: impl Fn(&str) -> bool) -> String {
+fn own_name(path: &str, reserved: &[&str], is_taken: impl Fn(&str) -> bool) -> String {
     let mut name = path.to_owned();
-    while METADATA.contains(&path) && (name == path || is_taken(&name)) {
+    while reserved.contains(&path) && (name == path || is_taken(&name)) {
         name.insert_str(0, "content.");
     }
     name
@@ -223,7 +243,8 @@ fn own_name(path: &str, is_taken: impl Fn(&str) -> bool) -> String {
 
 /// Keeps a spreadsheet from evaluating text, or from turning it into a number that loses digits.
 fn text_cell(text: &str) -> String {
-    let bare = text.trim();
+    let trimmed = text.trim();
+    let bare = trimmed.strip_prefix(['-', '+']).unwrap_or(trimmed);
     let is_number =
         bare.starts_with(|first: char| first.is_ascii_digit()) && bare.parse::<f64>().is_ok();
     let has_leading_zero = matches!(bare.as_bytes(), [b'0', b'0'..=b'9', ..]);

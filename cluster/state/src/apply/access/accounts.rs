@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::{api_tokens, rows};
 use crate::apply::work::{ApplyContext, Decided};
 use crate::ids::ScopedId;
+use crate::query::security_settings::IdleTimeouts;
 use crate::record::{
     Account, ApiToken, Approval, Grantee, Holder, Identity, Offboarded, Person, Provisioning,
     Session,
@@ -107,9 +108,10 @@ pub(super) fn offboard(
         None => principals.contains(principal),
     };
     let mut revoked = Offboarded::default();
+    let timeouts = IdleTimeouts::read(&work.rows)?;
     for session in query::owned_by::<Session>(&work.rows, provider.org.as_ref())? {
         if session.person_id().is_some_and(|id| people.iter().any(|person| person.id() == id)) {
-            revoked.sessions += u32::from(now < session.idle_until());
+            revoked.sessions += u32::from(now < timeouts.idle_until(&work.rows, &session)?);
             rows::delete::<Session>(work, &session.id)?;
         }
     }

@@ -21,6 +21,7 @@ pub(super) use parties::accountable;
 pub(super) use providers::refresh_providers;
 pub(super) use roles::delete_grants;
 pub(super) use rules::{change_rule, check_attestation, delete_rules};
+pub(super) use sessions::delete_sessions;
 
 use super::work::{ApplyContext, Decided};
 use crate::command::{Actor, ChangeAccess};

@@ -5,6 +5,7 @@ use crate::apply::work::{ApplyContext, Decided, check_revision, found};
 use crate::command::{Actor, EndProviderSessions, OpenSession};
 use crate::ids::{OrgId, ScopedId};
 use crate::outcome::Outcome;
+use crate::query::security_settings::IdleTimeouts;
 use crate::record::{
     Holder, Provider, Provisioning, SESSION_LIFE_MS, SESSIONS_PER_PRINCIPAL_MAX, Session,
 };
@@ -58,11 +59,24 @@ pub(super) fn open(work: &mut ApplyContext<'_>, actor: &Actor, command: OpenSess
 pub(super) fn record_use(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     let session: Session = rows::existing(work, id)?;
     let now = work.entry.now;
-    if session.idle_until() <= now {
+    if IdleTimeouts::read(&work.rows)?.idle_until(&work.rows, &session)? <= now {
         return rows::delete::<Session>(work, id);
     }
     rows::put(work, id, &Session { last_used_at: now, ..session })?;
     Ok(Outcome::Done)
+}
+
+/// Deletes the sessions that `is_selected` accepts, given the time at which each expires if it stays idle.
+pub(in crate::apply) fn delete_sessions(
+    work: &mut ApplyContext<'_>,
+    is_selected: impl Fn(&Session, u64) -> bool,
+) -> Decided<()> {
+    for (session, idle_until) in IdleTimeouts::all_sessions(&work.rows)? {
+        if is_selected(&session, idle_until) {
+            rows::delete::<Session>(work, &session.id)?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the caller's sessions. A person's name may have changed, or may belong to another person too.

@@ -162,7 +162,8 @@ fn given(command: &Command) -> Vec<AuditDetail> {
                 LinkChange::Check => AuditDetail::new("started", "check"),
                 LinkChange::Dismiss => AuditDetail::new("dismissed", "outstanding documents"),
             };
-            c.device.map(key).into_iter().chain([change]).collect()
+            let names = monitoring::of_names(c.derived_names.as_deref());
+            c.device.map(key).into_iter().chain([change]).chain(names).collect()
         }
         Command::Extension(extension) => of_extension(extension),
         Command::ImportAudit(c) => vec![AuditDetail::new("entries", c.entries.len())],
@@ -219,14 +220,8 @@ fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
         Extension::ChangeCoverage(c) => {
             c.change.details().into_iter().map(|(name, value)| detail(name, value)).collect()
         }
-        Extension::ChangeFormationSettings(c) => {
-            let or_default =
-                |value: &Option<String>| value.clone().unwrap_or_else(|| "default".to_owned());
-            c.changes
-                .iter()
-                .map(|(name, value)| AuditDetail::new(name, or_default(value)))
-                .collect()
-        }
+        Extension::ChangeFormationSettings(c) => of_settings(&c.changes),
+        Extension::ChangeSecuritySettings(c) => of_settings(&c.changes),
         Extension::ChangeClock(ChangeClock::RecordJump(jump)) => {
             vec![AuditDetail::new("from", jump.from), AuditDetail::new("to", jump.to)]
         }
@@ -265,6 +260,14 @@ fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
         | Extension::ContinueErasure(_)
         | Extension::TrimAudit(_) => Vec::new(),
     }
+}
+
+/// Returns the details of a change to settings that are stored by name.
+fn of_settings(changes: &[(String, Option<String>)]) -> Vec<AuditDetail> {
+    let detail = |(name, value): &(String, Option<String>)| {
+        AuditDetail::new(name, value.as_deref().unwrap_or("default"))
+    };
+    changes.iter().map(detail).collect()
 }
 
 /// Returns a created record's non-empty fields, a deleted record's former fields, or the fields that changed.

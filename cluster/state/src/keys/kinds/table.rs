@@ -48,6 +48,8 @@ kinds! {
         Cluster, Never, PerCluster, All;
     CLOCK_GAPS as "clock_gaps" in Cluster [Is("clock_gaps"), Scope]:
         Cluster, Never, PerCluster, Nothing;
+    SECURITY_SETTINGS as "security_settings" in Cluster [Is("security_settings"), Scope]:
+        Cluster, Never, PerCluster, All;
     PURGED_CREDENTIALS as "purged_credentials" in Cluster [Is("purged_credentials"), Scope]:
         Cluster, Never, PerCluster, All;
     RESTORE_STATE as "restore_state" in Cluster [Is("restore_state"), Scope]:

@@ -2,9 +2,10 @@
 
 use peat_gateway_state::Command;
 use peat_gateway_state::command::{ChangeLinks, Extension, Fence, LinkChange, ReportLinks};
-use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::internal::{
-    ChangeClock, ChangeFormationSettings, ClockJump, ContinueDeletion, PendingDeletion,
+    ChangeClock, ChangeFormationSettings, ChangeSecuritySettings, ClockJump, ContinueDeletion,
+    PendingDeletion,
 };
 use peat_gateway_state::record::{DeviceLinkSettings, LinkReport, LinkSettings};
 
@@ -38,12 +39,18 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     samples.add_variants(&[LinkChange::SetBudget(Some(1)), LinkChange::Check, LinkChange::Dismiss]);
     let change = ChangeLinks::new((org("acme"), app("alpha")), Some(device), LinkChange::Check);
     samples.add("full", &change);
+    let mut named = change.clone();
+    named.derived_names = Some(vec![MeshNodeId::from_trusted("unit-1")]);
+    samples.add("named", &named);
     let reports = ReportLinks::new(fence, (org("acme"), app("alpha")), vec![(device, report)]);
     samples.add("full", &reports);
     let change = Extension::ChangeLinks(change);
     samples.add_variants(&[change.clone(), Extension::ReportLinks(reports)]);
     samples.add_variants(&[Command::Extension(change)]);
     let changes = vec![("a_ms".to_owned(), Some("1".to_owned())), ("b".to_owned(), None)];
+    let security = ChangeSecuritySettings { changes: changes.clone() };
+    samples.add("full", &security);
+    samples.add_variants(&[Extension::ChangeSecuritySettings(security)]);
     let settings = ChangeFormationSettings { org_id: org("acme"), app_id: app("alpha"), changes };
     samples.add("full", &settings);
     samples.add_variants(&[Extension::ChangeFormationSettings(settings)]);

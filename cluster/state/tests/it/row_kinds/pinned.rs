@@ -20,7 +20,7 @@ const DECODED: &str = "cluster organization organization_counters organization_n
     restore_state two_person_rule";
 
 /// The kinds that the earlier build didn't have.
-const ADDED_SINCE: &[&str] = &["clock_gaps"];
+const ADDED_SINCE: &[&str] = &["clock_gaps", "security_settings"];
 
 fn samples(org_id: &str, name: &str) -> Vec<Sample> {
     let mut all = samples::samples(org_id, name);

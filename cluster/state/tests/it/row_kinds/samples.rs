@@ -64,6 +64,7 @@ fn of_cluster(all: &mut Samples) {
     all.own(&[Sponsors], &keys::sponsors(Provider, &ScopedId { org: None, id: "p".to_owned() }));
     all.shared("clock_jump", Cluster, OwnedRow::ClockJump.key(None));
     all.shared("clock_gaps", Cluster, OwnedRow::ClockGaps.key(None));
+    all.shared("security_settings", Cluster, OwnedRow::SecuritySettings.key(None));
     all.shared("purged_credentials", Cluster, OwnedRow::PurgedCredentials.key(None));
     all.shared("restore_state", Cluster, OwnedRow::RestoreState.key(None));
     all.shared("recovery_destinations", Cluster, OwnedRow::RecoveryDestinations.key(None));

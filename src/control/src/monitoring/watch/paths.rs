@@ -154,7 +154,7 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
 const OF_CLUSTER_AUDIT: &[PathPattern] = &[
     ("/cluster/audit*", Operation::ReadClusterAudit),
     ("/jobs*", Operation::ReadCluster),
-    ("/cluster/settings", Operation::ReadSettings),
+    ("/cluster/settings*", Operation::ReadSettings),
     ("/cluster/keys*", Operation::ReadKeys),
 ];
 

@@ -25,7 +25,7 @@ const LEFT_OUT: [(&str, &str); 8] = [
     ),
     (
         "They are about people's access, which has a model of its own.",
-        "ChangeAccess ChangeDirectory",
+        "ChangeAccess ChangeDirectory ChangeSecuritySettings",
     ),
     (
         "They are other ways to admit or refuse a key, which end in the commands that are drawn.",

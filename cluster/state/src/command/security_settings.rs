@@ -1,0 +1,13 @@
+//! Changes the cluster's security settings. Since cluster version 11.
+
+use minicbor::{Decode, Encode};
+
+/// Sets or resets some of the security settings, and keeps the others.
+///
+/// `apply` stores and audits names and values, and interprets only the idle timeouts.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ChangeSecuritySettings {
+    /// Each setting's name and its value as JSON; `None` resets it.
+    #[n(0)]
+    pub changes: Vec<(String, Option<String>)>,
+}

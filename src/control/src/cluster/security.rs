@@ -1,0 +1,130 @@
+//! Reads and changes the [`SecuritySettings`], and checks the acceptance of the sign-in notice.
+
+use peat_gateway_api_types::internal::{Strict, check_ranges};
+use peat_gateway_api_types::invisible_chars::has_invisible;
+use peat_gateway_api_types::query::NoticeQuery;
+use peat_gateway_api_types::{Banner, SecuritySettings, SignInNotice};
+use peat_gateway_state::command::Extension;
+use peat_gateway_state::internal::{ChangeSecuritySettings, notice_id, security_settings};
+use peat_gateway_state::outcome::code;
+use serde::Deserialize as _;
+use serde_json::{Map, Value};
+
+use crate::access::{Operation, Resource, authorize};
+use crate::cluster::settings::ReplicatedSettings;
+use crate::{Call, Error, Kind, Reply, Snapshot};
+
+/// Maximum length of the sign-in notice. A longer one is rejected.
+const NOTICE_CHARACTERS_MAX: usize = 4000;
+/// Maximum length of the banner's text. A longer one is rejected.
+const BANNER_CHARACTERS_MAX: usize = 120;
+
+/// Internal: not part of the API.
+#[doc(hidden)]
+impl ReplicatedSettings {
+    /// Returns the security settings.
+    ///
+    /// # Errors
+    /// The errors common to all reads.
+    pub async fn security(&self, call: &Call) -> Result<Reply<SecuritySettings>, Error> {
+        authorize(&call.caller, Operation::ReadSettings, Resource::Platform)?;
+        read(&self.store.read(call).await?)
+    }
+
+    /// Changes the security settings that `patch` names. Null resets one.
+    ///
+    /// # Errors
+    /// `invalid_body`, `invalid_settings`, `version_not_enabled`.
+    pub async fn update_security(
+        &self,
+        call: &Call,
+        patch: Map<String, Value>,
+    ) -> Result<Reply<SecuritySettings>, Error> {
+        authorize(&call.caller, Operation::UpdateSettings, Resource::Platform)?;
+        validate(&patch)?;
+        let change =
+            |(name, value): (String, Value)| (name, (!value.is_null()).then(|| value.to_string()));
+        let command = ChangeSecuritySettings { changes: patch.into_iter().map(change).collect() };
+        let command = Extension::ChangeSecuritySettings(command).into();
+        let index = self.store.propose(call, command).await?.index;
+        read(&self.store.read_since(index).await?)
+    }
+
+    /// Returns the classification banner, which anyone may see. Needs no quorum.
+    ///
+    /// # Errors
+    /// The state can't be read.
+    pub async fn banner(&self) -> Result<Option<Banner>, Error> {
+        let settings = read(&self.store.read_local().await?)?.value;
+        Ok(settings.banner_text.map(|text| Banner::new(text, settings.banner_color.as_deref())))
+    }
+
+    /// Returns the sign-in notice, which anyone may see. Needs no quorum, because administrators sign in without one.
+    ///
+    /// # Errors
+    /// The state can't be read.
+    pub async fn notice(&self) -> Result<Option<SignInNotice>, Error> {
+        let settings = read(&self.store.read_local().await?)?.value;
+        Ok(settings.sign_in_notice.map(|text| SignInNotice::new(notice_id(&text), text)))
+    }
+
+    /// Denies a sign-in unless it accepts the current notice, if there is one.
+    ///
+    /// # Errors
+    /// `notice_not_accepted`.
+    pub async fn require_acceptance(&self, query: &NoticeQuery) -> Result<(), Error> {
+        let Some(notice) = self.notice().await? else { return Ok(()) };
+        let detail = match &query.accept_notice {
+            Some(id) if *id == notice.id => return Ok(()),
+            Some(_) => "the sign-in notice has changed; start again, and accept the current one",
+            None => {
+                "you must accept the sign-in notice first; sign in on the sign-in page, or with `peat-gateway login` \
+                 of the gateway's version"
+            }
+        };
+        Err(Error::new(Kind::Forbidden, "notice_not_accepted", detail))
+    }
+}
+
+fn read(snapshot: &Snapshot) -> Result<Reply<SecuritySettings>, Error> {
+    let stored = security_settings(snapshot.reader())?;
+    Ok(Reply { value: SecuritySettings::from_stored(&stored), index: snapshot.index() })
+}
+
+fn validate(patch: &Map<String, Value>) -> Result<(), Error> {
+    Strict::<SecuritySettings>::deserialize(patch)
+        .map_err(|error| Error::new(Kind::Unprocessable, "invalid_body", error.to_string()))?;
+    check_ranges::<SecuritySettings>(patch)
+        .map_err(|range| invalid(&range.field, range.to_string()))?;
+    let text = |name: &str| patch.get(name).and_then(Value::as_str);
+    if let Some(notice) = text("sign_in_notice") {
+        check_text("sign_in_notice", &notice.replace(['\n', '\t'], " "), NOTICE_CHARACTERS_MAX)?;
+    }
+    if let Some(banner) = text("banner_text") {
+        check_text("banner_text", banner, BANNER_CHARACTERS_MAX)?;
+    }
+    if text("banner_color").is_some_and(|color| Banner::parse_color(color).is_none()) {
+        let detail = "banner_color must have the form #rrggbb, such as #007a33";
+        return Err(invalid("banner_color", detail.to_owned()));
+    }
+    Ok(())
+}
+
+/// Rejects text that a terminal would interpret, or that would read differently from what is stored.
+fn check_text(name: &str, text: &str, characters_max: usize) -> Result<(), Error> {
+    let problem = if text.trim().is_empty() {
+        "must not be blank; set it to null to remove it".to_owned()
+    } else if text.chars().count() > characters_max {
+        format!("must have at most {characters_max} characters")
+    } else if has_invisible(text) {
+        "must not contain control characters or invisible characters, such as a carriage return"
+            .to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(invalid(name, format!("{name} {problem}")))
+}
+
+fn invalid(name: &str, detail: String) -> Error {
+    Error::field(code::INVALID_SETTINGS, &format!("/{name}"), detail)
+}
