@@ -6,6 +6,7 @@
   import Failure from '$lib/components/Failure.svelte';
   import Icon from '$lib/components/Icon.svelte';
   import { preferences } from '$lib/preferences.svelte';
+  import Banner from '$lib/shell/Banner.svelte';
   import Shell from '$lib/shell/Shell.svelte';
   import SignIn from '$lib/shell/SignIn.svelte';
 
@@ -16,6 +17,7 @@
   });
 </script>
 
+<Banner />
 {#if session.current && page.route.id !== '/login'}
   <Shell>{@render children()}</Shell>
 {:else if session.current || session.problem}
@@ -44,6 +46,10 @@
     max-width: 400px;
     margin: 16dvh auto 0;
     padding: 20px;
+  }
+  main:has(:global(.sign-in-notice)) {
+    max-width: 680px;
+    margin-top: 2dvh;
   }
   span {
     display: flex;

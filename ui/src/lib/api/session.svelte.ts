@@ -56,8 +56,8 @@ class Session {
     if (this.current?.session_id && Date.now() - this.#usedAt > USE_INTERVAL_MS) void this.stay();
   }
 
-  async signIn(token: string) {
-    await send('post', '/session', {}, { bearer: token });
+  async signIn(token: string, accept_notice?: string) {
+    await send('post', '/session', {}, { bearer: token, query: { accept_notice } });
     await this.stay();
     if (this.problem) throw this.problem;
   }

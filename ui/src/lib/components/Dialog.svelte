@@ -32,8 +32,8 @@
 <style>
   dialog {
     width: 580px;
-    max-height: 84dvh;
-    margin-top: 8dvh;
+    max-height: calc(84dvh - var(--banner));
+    margin-top: calc(8dvh + var(--banner));
     padding: 20px;
     border: 1px solid var(--edge);
     border-radius: 10px;
@@ -43,14 +43,15 @@
     @media (width < 600px) {
       width: 100%;
       max-width: none;
-      height: 100%;
+      height: calc(100% - var(--banner));
       max-height: none;
-      margin: 0;
+      margin: var(--banner) 0 0;
       border: 0;
       border-radius: 0;
     }
   }
   dialog::backdrop {
+    top: var(--banner, 0);
     background: #0009;
   }
   h2 {

@@ -207,7 +207,7 @@
 <style>
   .map {
     position: relative;
-    height: clamp(280px, 100dvh - 370px, 720px);
+    height: clamp(280px, 100dvh - 370px - var(--banner), 720px);
     overflow: hidden;
     border: var(--border);
     border-radius: var(--radius);

@@ -113,7 +113,7 @@
   }
   @media (width >= 760px) {
     nav {
-      inset: 0 auto 0 0;
+      inset: var(--banner) auto 0 0;
       flex-direction: column;
       gap: 2px;
       width: 192px;
@@ -178,7 +178,7 @@
     #more {
       inset: auto 8px 62px auto;
       width: 232px;
-      max-height: calc(100dvh - 72px);
+      max-height: calc(100dvh - 72px - var(--banner));
       padding: 8px;
       border: 1px solid var(--edge);
       border-radius: 10px;

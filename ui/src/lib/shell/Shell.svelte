@@ -131,7 +131,7 @@
   }
   header {
     position: sticky;
-    top: 0;
+    top: var(--banner);
     z-index: 2;
     display: flex;
     align-items: center;

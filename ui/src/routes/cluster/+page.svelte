@@ -2,6 +2,7 @@
   import { to } from '$lib/address';
   import { read } from '$lib/api/cache';
   import { session } from '$lib/api/session.svelte';
+  import Security from '$lib/cluster/Security.svelte';
   import { addMember, changeSettings, initCluster, joinCluster } from '$lib/cluster/acts';
   import { memberTone, membersByName, stopVerdict } from '$lib/cluster/members';
   import Empty from '$lib/components/Empty.svelte';
@@ -70,6 +71,7 @@
               {/snippet}
             </Loaded>
           </Part>
+          <Security />
         {/if}
         <Part title="Identity">
           <dl class="panel">

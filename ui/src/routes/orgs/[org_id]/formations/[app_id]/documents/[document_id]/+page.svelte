@@ -15,12 +15,13 @@
   import Compare from '$lib/documents/Compare.svelte';
   import Content from '$lib/documents/Content.svelte';
   import Deliveries from '$lib/documents/Deliveries.svelte';
+  import ErasedCopies from '$lib/documents/ErasedCopies.svelte';
   import KeptVersions from '$lib/documents/KeptVersions.svelte';
   import Origin from '$lib/documents/Origin.svelte';
   import Timeline from '$lib/documents/Timeline.svelte';
   import Versions from '$lib/documents/Versions.svelte';
   import { DELETION_REASONS, eraseDocument } from '$lib/documents/acts';
-  import { saveFile } from '$lib/download';
+  import { markedName, saveFile } from '$lib/download';
   import ActButton from '$lib/forms/ActButton.svelte';
   import { patchSummary, prettyJson } from '$lib/text/json';
   import { amount } from '$lib/text/units';
@@ -61,7 +62,11 @@
     <Copy text={page.url.href} label="Copy link" />
     <button
       disabled={!source.data}
-      onclick={() => saveFile(`${params.document_id}.json`, prettyJson(source.data?.content))}
+      onclick={() =>
+        saveFile(
+          markedName(`${params.document_id}.json`, read('/session/methods', {}).data?.banner?.text),
+          prettyJson(source.data?.content),
+        )}
     >
       Download
     </button>
@@ -92,6 +97,7 @@
       <Notice tone="off">
         Deleted at <Time at={last_modified} />. {DELETION_REASONS[status?.reason ?? '']}
       </Notice>
+      {#if status?.sinks?.length}<ErasedCopies sinks={status.sinks} />{/if}
     {/if}
     {#if first > 1 && !['deliveries', 'versions'].includes(param('tab'))}
       <p class="quiet">

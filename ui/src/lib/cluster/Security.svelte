@@ -1,0 +1,86 @@
+<!-- @component The cluster's idle timeouts, sign-in notice and classification banner. -->
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import { send } from '$lib/api/client';
+  import type { Schemas } from '$lib/api/routes';
+  import { session } from '$lib/api/session.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import type { Act } from '$lib/forms/acts.svelte';
+  import { type Entered, toValues } from '$lib/forms/fields';
+  import { changedFields } from '$lib/forms/merge';
+  import { spellOut } from '$lib/text/durations';
+  import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+
+  const ROUTE = '/cluster/settings/security';
+  const DEFAULT_IDLE_MS = 30 * 60_000;
+
+  const source = read(ROUTE, {});
+
+  /** An empty field restores the default. */
+  const bodyOf = (form: Entered) => ({
+    session_idle_ms: form.milliseconds('session_idle_ms') ?? null,
+    admin_session_idle_ms: form.milliseconds('admin_session_idle_ms') ?? null,
+    sign_in_notice: form.optional('sign_in_notice') ?? null,
+    banner_text: form.optional('banner_text') ?? null,
+    banner_color: form.optional('banner_color') ?? null,
+  });
+
+  function edit(settings: Schemas['SecuritySettings']): Act {
+    const timeOf = (ms?: number | null) => (ms ? exactQuantity(ms, TIME_UNITS) : '');
+    return {
+      label: 'Edit security settings…',
+      permission: 'settings:update',
+      dialog: {
+        title: 'Edit security settings',
+        submit: 'Save',
+        changedBy: null,
+        values: {
+          ...toValues(settings),
+          session_idle_ms: timeOf(settings.session_idle_ms),
+          admin_session_idle_ms: timeOf(settings.admin_session_idle_ms),
+        },
+        fields: [
+          { name: 'session_idle_ms', label: 'Idle timeout', placeholder: '30 min', half: true },
+          {
+            name: 'admin_session_idle_ms',
+            label: 'Idle timeout of administrators',
+            placeholder: 'the same',
+            hint: 'For roles that allow more than reading.',
+            half: true,
+          },
+          {
+            name: 'sign_in_notice',
+            label: 'Sign-in notice',
+            kind: 'lines',
+            hint: 'Users must accept it before they sign in. Anyone can read it.',
+          },
+          { name: 'banner_text', label: 'Banner', hint: 'Marks every page and export.', half: true },
+          { name: 'banner_color', label: 'Banner color', hint: 'Such as #007a33.', half: true },
+        ],
+      },
+      async run(form, base) {
+        await send('patch', ROUTE, {}, { body: changedFields(bodyOf, form, base) });
+        // The warning before the session expires depends on the new timeout.
+        await session.load();
+        return { message: 'Saved.' };
+      },
+    };
+  }
+</script>
+
+{#if source.data}
+  {const settings = $derived(source.data)}
+  {const idleMs = $derived(settings.session_idle_ms ?? DEFAULT_IDLE_MS)}
+  <Part title="Security" offers={[edit(settings)]}>
+    <dl class="panel">
+      <dt>Idle timeout</dt>
+      <dd>{spellOut(idleMs)}</dd>
+      <dt>For administrators</dt>
+      <dd>{spellOut(Math.min(idleMs, settings.admin_session_idle_ms ?? idleMs))}</dd>
+      <dt>Sign-in notice</dt>
+      <dd class="clip">{settings.sign_in_notice ?? 'none'}</dd>
+      <dt>Banner</dt>
+      <dd>{settings.banner_text ?? 'none'}</dd>
+    </dl>
+  </Part>
+{/if}
