@@ -69,7 +69,7 @@ pub(super) struct Results {
     org: String,
     formation: String,
     entries: Vec<Entry>,
-    /// The position of each entry, by its name as the file spells it.
+    /// The position of each entry, by [`position_key`].
     positions: HashMap<String, usize>,
 }
 
@@ -110,7 +110,7 @@ impl Results {
         }
         for row in &table.rows {
             let cell = |column| row.cell(column).to_owned();
-            results.positions.insert(escape_formulas(row.cell("name")), results.entries.len());
+            results.positions.insert(position_key(row.cell("name")), results.entries.len());
             results.entries.push(Entry {
                 name: cell("name"),
                 status: cell("status"),
@@ -129,12 +129,12 @@ impl Results {
 
     /// Returns a device's row, if it has one.
     pub(super) fn get(&self, name: &str) -> Option<&Entry> {
-        self.positions.get(&escape_formulas(name)).map(|position| &self.entries[*position])
+        self.positions.get(&position_key(name)).map(|position| &self.entries[*position])
     }
 
     /// Returns a device's row, and adds it if it is missing.
     pub(super) fn entry(&mut self, name: &str) -> &mut Entry {
-        let position = *self.positions.entry(escape_formulas(name)).or_insert(self.entries.len());
+        let position = *self.positions.entry(position_key(name)).or_insert(self.entries.len());
         if position == self.entries.len() {
             self.entries.push(Entry { name: name.to_owned(), ..Entry::default() });
         }
@@ -171,5 +171,35 @@ impl Results {
             bytes.splice(..0, *b"\xef\xbb\xbf");
         }
         Ok(bytes)
+    }
+}
+
+/// Returns the same text for a name and for each way in which a file spells it. Release 0.1.1 also escaped numbers.
+fn position_key(name: &str) -> String {
+    if name.starts_with(['-', '+']) {
+        escape_formulas(&format!("'{name}"))
+    } else {
+        escape_formulas(name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_that_is_a_number_is_written_plainly_and_found_in_a_file_of_either_release() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("results.csv");
+        let open = || Results::open(Some(&path), "acme", "field").unwrap();
+        let mut results = open();
+        results.entry("-5").status = PENDING.to_owned();
+        results.save().unwrap();
+        assert!(open().get("-5").is_some());
+
+        let current = std::fs::read_to_string(&path).unwrap();
+        assert!(current.contains("\n-5,"), "{current}");
+        std::fs::write(&path, current.replace("\n-5,", "\n'-5,")).unwrap();
+        assert!(open().get("-5").is_some());
     }
 }

@@ -177,6 +177,21 @@ fn a_unit_is_at_its_own_position_or_nowhere() {
 }
 
 #[test]
+fn csv_leaves_text_that_is_a_plain_number_and_guards_all_that_only_resembles_one() {
+    let plain = ["-33.86", "+151.2", "-7", "-0.5", "-.5", "-0", " -33.86"];
+    let formulas =
+        ["-", "-1+1", "-2-3", "-1.5.2", "--1", "-1 -1", "-A1", "=1", "@1", "－1", "-inf", "\t-1"];
+    let lossy = ["-007", "-1e5", "-1234567890123456", "+4930123456"];
+    for text in plain.into_iter().chain(formulas).chain(lossy) {
+        let content = json!({ "n": text }).to_string();
+        let table = Formation::of(&[&content]).export("", Format::Csv).unwrap();
+        let cell = table.trim_end_matches("\r\n").rsplit(',').next().unwrap();
+        assert_eq!(cell.contains('\''), !plain.contains(&text), "{cell:?}");
+        assert_eq!(cell.replace('\'', ""), text);
+    }
+}
+
+#[test]
 fn exports_keep_the_metadata_apart_from_fields_of_its_name_and_serial_numbers_as_text() {
     let mut formation = Formation::of(&[r#"{"doc_id":"000408","n":"1e5","t":"19.50"}"#]);
     let time = "1970-01-01T00:00:00.000Z";
