@@ -158,3 +158,34 @@ fn a_rejected_problem_keeps_no_other_from_being_sent() {
         .await;
     });
 }
+
+#[test]
+fn failing_audit_forwarding_is_a_problem_of_its_organization_on_every_node() {
+    run(async || {
+        let site = site(3).await;
+        site.operator.run("peat-gateway org create other");
+        let own = receiver(&site, "notifier set ops --org acme --delay 0s").await;
+        let siem = receiver(&site, "audit forward set --org acme").await;
+        siem.fail(Some(StatusCode::UNAUTHORIZED));
+        site.json("formation create second");
+        for node in &site.cluster.nodes {
+            let line = format!("problems --url {}", node.url());
+            let all = site.until(&line, |all| all[0]["kind"] == "audit_forwarding").await;
+            assert_eq!(all[0]["link"], "/_/orgs/acme/audit");
+            assert!(all[0]["cause"].to_string().contains("401"), "{all}");
+        }
+        for (role, sees) in [("org-auditor", true), ("org-viewer", false)] {
+            let body = json!({ "name": role, "role": role, "org_id": "acme" });
+            let token = site.cluster.any().create("/access/tokens", &body).await;
+            let all = site.json(&format!("problems --token {}", token["secret"]));
+            assert_eq!(all.to_string().contains("audit_forwarding"), sees, "{role}: {all}");
+        }
+        assert_eq!(site.cli("problems --org other -o json").json(), json!([]));
+        let everything = site.cli("problems -o json").stdout;
+        assert_eq!(everything.matches("\"audit_forwarding\"").count(), 1, "{everything}");
+        received(&own, "the failure", |all| listed(all, "raised") == ["audit_forwarding "]).await;
+
+        siem.fail(None);
+        received(&own, "its end", |all| listed(all, "resolved") == ["audit_forwarding "]).await;
+    });
+}

@@ -12,8 +12,7 @@ use peat_gateway_cdc::internal::retry_delay;
 use peat_gateway_cdc::sinks::{
     AUDIT_KIND, Delivery, Destination, NodeSettings, OpenContext, SinkType,
 };
-use peat_gateway_host::internal::Diagnosis;
-use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
+use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::command::ReportForwarding;
@@ -42,8 +41,9 @@ const AUDIT_APP_ID: &str = "_audit";
 type ForwardResult<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
 impl AuditForwarding {
-    /// Runs one task per forwarding configuration until this node loses leadership.
-    pub async fn run(self, work: LeaderWork, mut node: NodeSettings, problems: ProblemRegistry) {
+    /// Runs one task per forwarding configuration until this node loses leadership. Failures are stored, and every node
+    /// reports them from there, so the registry is unused.
+    pub async fn run(self, work: LeaderWork, mut node: NodeSettings, _problems: ProblemRegistry) {
         node.file_sink_root.push(AUDIT_APP_ID);
         let mut tasks = BTreeMap::new();
         while work.shutdown.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await.is_some() {
@@ -54,15 +54,6 @@ impl AuditForwarding {
                     continue;
                 }
             };
-            let failing =
-                forwardings.iter().filter(|forwarding| forwarding.failure.is_some()).count();
-            let notice = || {
-                Diagnosis::new(
-                    format!("{failing} failing"),
-                    "run `peat-gateway audit forward show` for details",
-                )
-            };
-            problems.diagnose(ProblemKind::AUDIT_FORWARDING, (failing > 0).then(notice));
             let mut previous = std::mem::take(&mut tasks);
             for forwarding in forwardings {
                 let revision = forwarding.revision;
@@ -78,7 +69,6 @@ impl AuditForwarding {
                 tasks.insert(revision, task);
             }
         }
-        problems.report(ProblemKind::AUDIT_FORWARDING, None);
     }
 }
 

@@ -91,7 +91,7 @@ impl Entry {
         let Problem { kind, subject, details, .. } = problem;
         let remedy = remedy.unwrap_or_else(|| kind.guide.remedy.to_owned());
         let owner = match (org, app) {
-            ("", _) if kind.guide.page == "/notifiers" => "/cluster".to_owned(),
+            ("", _) if ["/audit", "/notifiers"].contains(&kind.guide.page) => "/cluster".to_owned(),
             ("", _) => String::new(),
             (org, None) => format!("/orgs/{org}"),
             (org, Some(app)) => format!("/orgs/{org}/formations/{app}"),

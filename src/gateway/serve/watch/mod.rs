@@ -8,6 +8,7 @@ mod disk;
 mod documents;
 mod enrollments;
 mod expiry;
+mod forwarding;
 mod history;
 mod moves;
 mod node;
@@ -70,6 +71,7 @@ pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
     tasks.spawn(crls::watch(context.clone()));
     tasks.spawn(expiry::watch(context.clone()));
     tasks.spawn(documents::watch(context.clone()));
+    tasks.spawn(forwarding::watch(context.clone()));
     tasks.spawn(history::watch(context.clone()));
     tasks.spawn(providers::watch(context.clone()));
     tasks.spawn(disk::watch(context.clone()));

@@ -127,8 +127,8 @@ impl ProblemKind {
         API_CERTIFICATE_FILE = "api_certificate", Node, "cluster:read", "/cluster", ["FileRejected"],
             "The API's certificate can't be reloaded", "fix the certificate and key files";
         /// Audit entries can't be forwarded.
-        AUDIT_FORWARDING = "audit_forwarding", Cluster, "cluster:read", "/cluster", [],
-            "Audit entries can't be forwarded", "see `peat-gateway audit forward`";
+        AUDIT_FORWARDING = "audit_forwarding", Cluster, "audit:read", "/audit", [],
+            "Audit entries can't be forwarded", "fix the destination or its credentials; see `peat-gateway audit forward show`";
         /// A node's last backup has failed.
         BACKUPS = "backups", Node, "cluster:read", "/cluster/backups", ["BackupFailing", "BackupStale"],
             "Backups are failing", "check PEAT_BACKUP_DIR";
@@ -247,7 +247,8 @@ impl ProblemKind {
     pub fn is_summary(self) -> bool {
         matches!(
             self,
-            Self::COMPLETENESS
+            Self::AUDIT_FORWARDING
+                | Self::COMPLETENESS
                 | Self::DOCUMENT_QUOTA
                 | Self::HISTORY
                 | Self::MOVING_ORGANIZATIONS
