@@ -10,8 +10,9 @@ pub use crate::denial::{Denial, printable};
 pub use crate::error::{Error, Kind};
 pub use crate::expiry_time::expiry_time;
 pub use crate::provider::{Definition, Protocol};
-pub use crate::review::sinks::{Added, REDIRECTS_PLAINTEXT, added, earlier_deletion, exposures};
-pub use crate::review::{NeededApproval, operation_of};
+pub use crate::review::redaction::{Added, added, exposures};
+pub use crate::review::sinks::{REDIRECTS_PLAINTEXT, earlier_deletion};
+pub use crate::review::{CredentialChanges, NeededApproval, operation_of};
 
 /// The service's interface to a node.
 pub mod cluster {

@@ -13,7 +13,7 @@ use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader, query};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::review::authorize_request;
+use crate::review::{CredentialChanges, authorize_request};
 use crate::{Call, Caller, Cluster, Error, Kind, PROPOSAL_TIMEOUT, READ_TIMEOUT, Reply, Snapshot};
 
 /// How long a creation waits for the rows of its predecessor to be removed. After that, the client gets a 503.
@@ -77,9 +77,22 @@ impl Store {
     /// Proposes a client command, subject to its permission and the two-person rule. A rejection is returned as an
     /// error.
     pub async fn propose(&self, call: &Call, command: Command) -> Result<Reply<Outcome>, Error> {
+        self.propose_with_credentials(call, command, CredentialChanges::Unknown).await
+    }
+
+    /// Like [`Store::propose`], for a command whose credentials the proposer has compared with the stored ones.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub async fn propose_with_credentials(
+        &self,
+        call: &Call,
+        command: Command,
+        credentials: CredentialChanges<'_>,
+    ) -> Result<Reply<Outcome>, Error> {
         let request = command.describe().request();
         let request = request.ok_or_else(|| Error::internal("only the leader proposes this"))?;
-        let needed = authorize_request(&*self.cluster, &call.caller, request).await?;
+        let needed = authorize_request(&*self.cluster, &call.caller, request, credentials).await?;
         let guard = needed.clone().filter(|needed| !needed.is_demanded_by_apply);
         let guard = guard.map(|needed| Guard { org_id: needed.org_id, action: needed.action });
         let origin = call.caller.origin().map(|origin| Origin { guard, ..origin });

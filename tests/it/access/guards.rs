@@ -76,6 +76,7 @@ fn one_person_cannot_get_around_the_two_person_rule() {
 
         names_do_not_identify(&site).await;
         guarded_actions_need_an_exact_approval(&site, &ids).await;
+        approvals_fit_requests_with_generated_ids_and_encrypted_secrets(&site).await;
         platform_roles_create_no_approver(&site).await;
         site.blocked(&site.account("r1", "root").await, "POST /orgs/acme/move", &Value::Null).await;
         apply_requests_approvals(&site).await;
@@ -178,6 +179,23 @@ async fn guarded_actions_need_an_exact_approval(site: &Site, ids: &tenant::Ids) 
     let change = site.blocked(&ann, login, &json!({ "enabled": true })).await;
     assert!(text(&change["description"]).contains("127.0.0.1:6"), "{change}");
     site.blocked(&ann, "DELETE /orgs/acme/idps/login", &none).await;
+}
+
+async fn approvals_fit_requests_with_generated_ids_and_encrypted_secrets(site: &Site) {
+    let bob = site.account("b1", "bob").await;
+    let create = "POST /orgs/acme/sinks";
+    let folder = json!({ "File": { "name": "hashed" } });
+    let hashing = json!({ "sink_type": folder, "redact": { "hash": ["name"] } });
+    let id = text(&site.ok(ADMIN_TOKEN, create, &hashing).await["sink_id"]);
+    let key = json!({ "credentials": { "hash_key": "a key that the requester knows" } });
+    for (request, body) in [
+        (format!("PATCH /orgs/acme/sinks/{id}"), key),
+        (create.to_owned(), json!({ "sink_type": folder })),
+    ] {
+        let change = site.blocked(ADMIN_TOKEN, &request, &body).await;
+        site.ok(&bob, &site.request(ADMIN_TOKEN, &change).await, &Value::Null).await;
+        site.ok(ADMIN_TOKEN, &request, &body).await;
+    }
 }
 
 async fn platform_roles_create_no_approver(site: &Site) {

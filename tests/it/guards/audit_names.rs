@@ -44,3 +44,36 @@ fn entries_are_found_by_their_true_names_and_by_the_names_of_their_resources() {
         );
     });
 }
+
+#[test]
+fn entries_about_a_device_are_found_by_its_name_with_or_without_a_certificate() {
+    run(async || {
+        let site = site().await;
+        site.json("device expect field --heartbeat-collection nodes");
+        site.export_credentials("secret");
+        let mut old = site.with_credentials("Old-1", "secret");
+        site.receives(&mut old, "nodes:Old-1").await;
+        site.json("certificate certify new-1 bystander --formation field");
+        site.until("device list field", |all| all.to_string().contains("Old-1")).await;
+        old.switch_off();
+        site.operator
+            .run("peat-gateway formation budget field --device Old-1 --per-hour 20MB --org acme");
+        site.json("device replace field Old-1 new-1");
+
+        let count = |options: &str| site.json(&format!("audit count {options}"))["count"].take();
+        for (name, expected) in [("Old-1", 1), ("new-1", 1), ("bystander", 0)] {
+            for search in ["--text ", "--target certificate/acme/field/"] {
+                let options = format!("--action change_device_keys {search}{name}");
+                assert_eq!(count(&options), expected, "{options}");
+            }
+        }
+        assert_eq!(count("--action set_link_budget --text old-1"), 1);
+        assert_eq!(count("--action change_device_keys --target certificate/acme/other/new-1"), 0);
+
+        // The names outlive what they were derived from.
+        site.operator.run("peat-gateway formation delete field --yes --org acme");
+        for name in ["old-1", "new-1"] {
+            assert_eq!(count(&format!("--action change_device_keys --text {name}")), 1, "{name}");
+        }
+    });
+}

@@ -2,6 +2,8 @@
 
 mod approvals;
 mod audit_names;
+#[cfg(feature = "webhook")]
+mod effects;
 mod responses;
 mod revocations;
 mod shared_folder;

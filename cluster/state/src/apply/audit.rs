@@ -9,14 +9,16 @@ use crate::audit::entry_hash;
 use crate::audit_text::AuditTarget;
 use crate::codec;
 use crate::command::{Actor, Command, Origin};
-use crate::description::{Audit, RESOURCE_NAME_DETAIL, Request, resource_name};
+use crate::description::{
+    Audit, DEVICE_NAME_DETAIL, RESOURCE_NAME_DETAIL, Request, device_names, resource_name,
+};
 use crate::ids::{Hash32, OrgId};
 use crate::keys;
 use crate::query;
 use crate::record::{AuditAction, AuditDetail, AuditEntry, AuditHead};
 use crate::rejection::Verdict;
 use crate::space::{ReadError, Space};
-use crate::version_gates::DESCRIPTIONS_FROM;
+use crate::version_gates::{DESCRIPTIONS_FROM, DEVICE_NAMES_FROM};
 
 /// The result of an audit entry whose action succeeded.
 pub(super) const DONE: &str = "done";
@@ -53,7 +55,7 @@ impl Subject {
         origin: Option<&Origin>,
         reason: Option<String>,
     ) -> Result<Option<Subject>, ReadError> {
-        let (action, name) = match request.audit {
+        let (action, name) = match request.audit_in(overlay)? {
             Audit::Skipped => return Ok(None),
             Audit::As(action) => (action, None),
             Audit::Named(action, name) => (action, Some(name)),
@@ -135,6 +137,10 @@ pub(super) fn append_detailed(
         && version::current(overlay)? >= DESCRIPTIONS_FROM
     {
         details.push(AuditDetail::new(RESOURCE_NAME_DETAIL, name));
+    }
+    let devices = device_names(overlay, new.target, &details)?;
+    if !devices.is_empty() && version::current(overlay)? >= DEVICE_NAMES_FROM {
+        details.extend(devices.iter().map(|name| AuditDetail::new(DEVICE_NAME_DETAIL, name)));
     }
     for text in
         details.iter_mut().flat_map(|detail| detail.before.iter_mut().chain([&mut detail.value]))

@@ -7,7 +7,7 @@ use crate::command::recovery::RecordUptime;
 use crate::command::{ChangeDocument, SetApplicationKey, SetPolicies, SetSinkDecoding};
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::outcome::Outcome;
-use crate::query::recovery::erased_document;
+use crate::query::recovery::{erased_document, publishes_withheld};
 use crate::query::restore::is_held;
 use crate::record::erased::{ErasedDocument, ErasureTerms};
 use crate::record::{
@@ -78,7 +78,9 @@ pub(super) fn change_document(work: &mut ApplyContext<'_>, command: ChangeDocume
             if record.divergence.is_none() || is_erased {
                 return Ok(Outcome::Done);
             }
-            if heads.is_some() {
+            if let Some(heads) = &heads
+                && publishes_withheld(&work.rows, org_id, app_id, document, heads)?
+            {
                 erased::accept(work, org_id, app_id, document)?;
             }
             DocumentAction::Resolve(heads)

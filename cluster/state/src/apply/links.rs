@@ -49,7 +49,7 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: &ReportLinks) -> Deci
 
 /// Records an operator's request, for the leader to act on.
 pub(super) fn change(work: &mut ApplyContext<'_>, command: &ChangeLinks) -> Decided {
-    let ChangeLinks { org_id, app_id, device, change } = command;
+    let ChangeLinks { org_id, app_id, device, change, .. } = command;
     work.parent_formation(org_id, app_id)?;
     let mut all = query::link_settings(&work.rows, org_id, app_id)?;
     let now = work.entry.now;

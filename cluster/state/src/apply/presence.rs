@@ -19,7 +19,7 @@ use crate::space::Space;
 use crate::{keys, query};
 
 pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangePresence) -> Decided {
-    let ChangePresence { org_id: org, app_id: app, device, changes } = command;
+    let ChangePresence { org_id: org, app_id: app, device, changes, .. } = command;
     work.parent_formation(&org, &app)?;
     let mut settings = query::presence_settings(&work.rows, &org, &app)?;
     let mut own = DevicePresence::default();

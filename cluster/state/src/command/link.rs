@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::Fence;
-use crate::ids::{AppId, OrgId, PublicKey};
+use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey};
 use crate::record::LinkReport;
 
 /// Stores the leader's measurements. Those of devices without a [`crate::record::Peer`] are ignored. Rejected with:
@@ -54,13 +54,16 @@ pub struct ChangeLinks {
     /// What to do.
     #[n(3)]
     pub change: LinkChange,
+    /// See [`super::ChangePresence::derived_names`].
+    #[n(4)]
+    pub derived_names: Option<Vec<MeshNodeId>>,
 }
 
 impl ChangeLinks {
     /// Creates the command.
     pub fn new(formation: (OrgId, AppId), device: Option<PublicKey>, change: LinkChange) -> Self {
         let (org_id, app_id) = formation;
-        Self { org_id, app_id, device, change }
+        Self { org_id, app_id, device, change, derived_names: None }
     }
 }
 

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::Fence;
-use crate::ids::{AppId, OrgId, PublicKey};
+use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey};
 use crate::record::PresenceState;
 
 /// A client request about what is expected of one device, or of a formation. Rejected with: `formation_not_found`,
@@ -23,6 +23,10 @@ pub struct ChangePresence {
     /// What to change.
     #[n(3)]
     pub changes: Vec<PresenceChange>,
+    /// For the audit log: the node IDs from which the command's keys are derived, which takes the formation's secret to
+    /// find out. Requires cluster version 11 if set.
+    #[n(4)]
+    pub derived_names: Option<Vec<MeshNodeId>>,
 }
 
 impl ChangePresence {
@@ -33,7 +37,7 @@ impl ChangePresence {
         changes: Vec<PresenceChange>,
     ) -> Self {
         let (org_id, app_id) = formation;
-        Self { org_id, app_id, device, changes }
+        Self { org_id, app_id, device, changes, derived_names: None }
     }
 
     /// Whether the command changes which keys belong to the device.

@@ -60,10 +60,10 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
             let approval = InApply(GuardedAction::ExportCredentials(c.app_id.clone()));
             client(ExposesData, audit, Role(Operation::ExportCredentials), approval)
         }
-        // A new sink decrypts nothing, and shows its creator only what a read would.
+        // A new sink decrypts nothing, and shows its creator only what a read would. It can still affect other sinks.
         CreateSink(c) => {
             let audit = As(Action::CreateSink).on(Target::sink(&c.org_id, &c.sink_id));
-            client(Grows, audit, Role(Operation::CreateSink), Never)
+            client(Grows, audit, Role(Operation::CreateSink), Reviewed(Change::NewSink(c)))
         }
         UpdateSink(c) => update_sink(c),
         DeleteSink(c) => {
@@ -196,13 +196,12 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
         }
         ChangeIngress(c) => change_ingress(c),
         ChangeAccess(c) => access::describe(c),
-        // An import deletes nothing, and its providers can't authenticate people.
+        // An imported resource needs the same approval as any other.
         ImportResource(c) => {
             let Description { mut proposer, .. } = describe(&c.create);
             match &mut proposer {
                 Proposer::Client(request) => {
                     request.permission = Role(Operation::Import);
-                    request.approval = Never;
                     Description { effect: Grows, proposer }
                 }
                 // `apply` rejects this.
@@ -273,11 +272,13 @@ fn update_formation(c: &UpdateFormation) -> Description<'_> {
         }
         None => (Grows, As(Action::UpdateFormation)),
     };
+    let shares_secret = enrollment.is_some_and(|settings| settings.shares_secret);
+    let approval = if shares_secret { Reviewed(Change::Formation(c)) } else { Never };
     client(
         effect,
         audit.on(Target::formation(org_id, app_id)),
         Role(Operation::UpdateFormation),
-        Never,
+        approval,
     )
 }
 
@@ -321,11 +322,19 @@ fn start_job(c: &StartJob) -> Description<'_> {
         StartJob::Backup => Operation::SaveSnapshot,
         StartJob::VerifySink { .. } => Operation::UpdateSink,
     };
+    let approval = match c {
+        StartJob::VerifySink { org_id, sink_id, repair: true } => {
+            Reviewed(Change::Repair(org_id, sink_id))
+        }
+        StartJob::VerifySink { repair: false, .. } | StartJob::Verify(_) | StartJob::Backup => {
+            Never
+        }
+    };
     client(
         Grows,
         Named(Action::ChangeJob, Name::StartJob).on(jobs(c.owner())),
         Role(operation),
-        Never,
+        approval,
     )
 }
 

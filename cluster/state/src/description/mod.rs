@@ -10,6 +10,9 @@
 //! The tables in `commands`, `access` and `extension` have no wildcard arm and their rows have no defaults, so a new command
 //! doesn't compile until it has answered every question. `apply` reads the description, so changing a row's audit
 //! fields, or a client command's effect, requires a new cluster version.
+//!
+//! A row's approval is that of the command's worst parameters: if they can have an effect that the rule guards
+//! elsewhere, the row names a review. Its [`Effect`] only decides about full disks and moves.
 
 mod access;
 mod commands;
@@ -20,17 +23,22 @@ mod target;
 
 pub use name::{AuditName, OPERATION_DETAIL};
 pub use permission::Operation;
-pub use target::{RESOURCE_NAME_DETAIL, Target, resource_name};
+pub use target::{DEVICE_NAME_DETAIL, RESOURCE_NAME_DETAIL, Target, device_names, resource_name};
 
 use extension::describe_extension;
 pub(crate) use name::of_owner;
 
 use crate::command::{
-    ChangeDirectory, Command, CreateApiToken, Extension, Fence, PutProvider, RotateApiToken,
-    SeekSink, SetAuditRetention, SetForwarding, SetPolicies, SetSinkDecoding, UpdateSink,
+    ChangeDirectory, ChangeDocument, Command, CreateApiToken, CreateSink, Extension, Fence,
+    PutProvider, RotateApiToken, SeekSink, SetAuditRetention, SetForwarding, SetPolicies,
+    SetSinkDecoding, UpdateFormation, UpdateSink,
 };
-use crate::ids::OrgId;
+use crate::ids::{Hash32, OrgId, SinkId};
+use crate::query;
+use crate::query::recovery::publishes_withheld;
 use crate::record::{AuditAction, Grant, Grantee, GuardedAction};
+use crate::space::{ReadError, Reader};
+use crate::version_gates::PUBLISHING_FROM;
 
 /// What a command does, and what it needs.
 #[derive(Debug)]
@@ -118,6 +126,20 @@ pub struct Request<'c> {
     pub approval: Approval<'c>,
 }
 
+impl Request<'_> {
+    /// Returns the request's audit entry, named after what the request does to this state.
+    pub(crate) fn audit_in(&self, rows: &dyn Reader) -> Result<Audit, ReadError> {
+        if let Approval::Reviewed(Change::Resolution(command, heads)) = self.approval
+            && let Audit::Named(action, _) = self.audit
+            && query::settings(rows)?.is_some_and(|settings| settings.version >= PUBLISHING_FROM)
+            && publishes_withheld(rows, &command.org_id, &command.app_id, &command.document, heads)?
+        {
+            return Ok(Audit::Named(action, AuditName::PublishWithheldVersion));
+        }
+        Ok(self.audit)
+    }
+}
+
 /// How a request appears in the audit log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audit {
@@ -159,13 +181,21 @@ pub enum Approval<'c> {
 pub enum Change<'c> {
     /// May skip undelivered events.
     Seek(&'c SeekSink),
-    /// May weaken a redaction, redirect decrypted content, or delete files sooner.
+    /// May deliver what another sink redacts to that one's destination, or delete entries there.
+    NewSink(&'c CreateSink),
+    /// May do the same, weaken its own redaction, redirect decrypted content, or delete delivered events sooner.
     Sink(&'c UpdateSink),
+    /// Deletes the documents that only this sink's destination has.
+    Repair(&'c OrgId, &'c SinkId),
+    /// May reveal the formation's secret to whoever enrolls a device.
+    Formation(&'c UpdateFormation),
+    /// May undo an erasure, by choosing the version with these heads.
+    Resolution(&'c ChangeDocument, &'c [Hash32]),
     /// May start decryption, or move fields away from a redaction.
     Decoding(&'c SetSinkDecoding),
-    /// May delete documents or versions, or keep versions beyond the organization's limit.
+    /// May delete documents or versions, keep versions beyond the organization's limit, or undo an erasure.
     Policies(&'c SetPolicies),
-    /// May hide later actions from those who watch the audit log.
+    /// May hide later actions from those who watch the audit log, or delete a sink's entries.
     Forwarding(&'c SetForwarding),
     /// May remove audit entries sooner.
     AuditRetention(&'c SetAuditRetention),

@@ -1,15 +1,21 @@
 //! The resource that a request acts on, and its text in the audit log.
 
+use std::collections::BTreeSet;
+
 use crate::audit::chain_target;
 use crate::audit_text::AuditTarget;
-use crate::ids::{AppId, OrgId, ScopedId, SinkId, TokenId};
+use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey, ScopedId, SinkId, TokenId};
 use crate::query::{self, Scoped};
-use crate::record::{AdmissionRule, ApiToken, Approval, EntryKind, RoleBinding, Session};
+use crate::record::{
+    AdmissionRule, ApiToken, Approval, AuditDetail, EntryKind, RoleBinding, Session,
+};
 use crate::rejection::truncated;
 use crate::space::{ReadError, Reader};
 
 /// The detail that holds the name of a target that has a generated ID. Since cluster version 10.
 pub const RESOURCE_NAME_DETAIL: &str = "resource_name";
+/// The detail that holds the node ID of a device that an entry identifies by its key. Since cluster version 11.
+pub const DEVICE_NAME_DETAIL: &str = "device_name";
 
 /// The resource that a request acts on.
 #[derive(Debug)]
@@ -170,4 +176,32 @@ pub fn resource_name<'t>(
         _ => return Ok(None),
     };
     Ok(Some((id, name.filter(|name| !name.is_empty()))))
+}
+
+/// Returns the node IDs that the state knows for the keys in an audit entry's target and details.
+///
+/// # Errors
+/// The state can't be read.
+pub fn device_names(
+    rows: &dyn Reader,
+    target: &str,
+    details: &[AuditDetail],
+) -> Result<BTreeSet<MeshNodeId>, ReadError> {
+    let mut names = BTreeSet::new();
+    let parts: Vec<&str> = AuditTarget::parse(target).path.splitn(4, '/').collect();
+    let (org, app, device) = match parts[..] {
+        ["formation", org, app] => (org, app, None),
+        // Any other certificate's target already has the node ID.
+        ["certificate", org, app, id] if PublicKey::from_hex(id).is_some() => (org, app, Some(id)),
+        _ => return Ok(names),
+    };
+    let org = &OrgId::from_trusted(org);
+    let app = &AppId::from_trusted(app);
+    let texts = details.iter().map(|detail| detail.value.as_str()).chain(device);
+    for key in texts.filter_map(PublicKey::from_hex) {
+        names.extend(query::node_of_key(rows, org, app, &key)?);
+        names.extend(query::revocation(rows, org, app, &key)?.map(|revoked| revoked.node_id));
+        names.extend(query::enrollment_request(rows, org, app, &key)?.map(|open| open.node_id));
+    }
+    Ok(names)
 }

@@ -6,13 +6,14 @@ use super::device_keys::former_keys;
 use super::restore::all_formations;
 use super::{record, scan_records};
 use crate::codec::take_text;
-use crate::ids::{AppId, DocumentKey, MeshNodeId, OrgId};
+use crate::ids::{AppId, DocumentKey, Hash32, MeshNodeId, OrgId};
 use crate::keys::{self, OwnedRow};
 use crate::query;
 use crate::record::erased::ErasedDocument;
 use crate::record::recovery::{RecoveryFact, RecoveryRecord};
 use crate::record::{Formation, Revocation};
 use crate::space::{ReadError, Reader, Space};
+use crate::version_gates::PUBLISHING_FROM;
 
 /// Returns the record of a document's erasure, even if its formation no longer exists.
 pub fn erased_document(
@@ -22,6 +23,27 @@ pub fn erased_document(
     document: &DocumentKey,
 ) -> Result<Option<ErasedDocument>, ReadError> {
     record(reader, Space::Cluster, &keys::recovery::erased_document(org, app, document))
+}
+
+/// Whether choosing the version with these heads ends the withholding of an erased document's versions.
+pub fn publishes_withheld(
+    reader: &dyn Reader,
+    org: &OrgId,
+    app: &AppId,
+    document: &DocumentKey,
+    heads: &[Hash32],
+) -> Result<bool, ReadError> {
+    if erased_document(reader, org, app, document)?.is_none() {
+        return Ok(false);
+    }
+    let mut heads = heads.to_vec();
+    heads.sort_unstable();
+    let divergence = query::document(reader, org, app, document)?.and_then(|head| head.divergence);
+    let mut alternatives = divergence.into_iter().flat_map(|one| one.alternatives);
+    let Some(chosen) = alternatives.find(|one| one.heads == heads) else { return Ok(false) };
+    // In earlier cluster versions, the choice of any alternative ends it.
+    let is_exact = query::settings(reader)?.is_some_and(|one| one.version >= PUBLISHING_FROM);
+    Ok(chosen.content.is_none() || !is_exact)
 }
 
 /// Returns the documents of a formation that were erased after a log index.

@@ -1,7 +1,8 @@
 //! Documents that end: the quota of live documents, the bound on remembered deletions, and erasure.
 
 use peat_gateway_state::command::*;
-use peat_gateway_state::internal::{ErasureTerms, erased_document};
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::internal::{AuditName, ErasureTerms, erased_document};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::*;
 use peat_gateway_state::space::Space;
@@ -273,4 +274,37 @@ fn removing_an_exemption_counts_as_removing_documents() {
     assert!(!may_remove_more(&stored, &[]));
     assert!(may_remove_more(&stored, &[make::policy("orders"), expiring("*", 4000)]));
     assert!(may_remove_more(&stored, &[expiring("*", 5000)]));
+}
+
+#[test]
+fn since_version_11_only_a_withheld_version_ends_the_withholding_and_is_audited_as_published() {
+    use AuditName::{PublishWithheldVersion, ResolveDivergence};
+    for (version, chosen, is_accepted, name) in [
+        (11, "withheld", true, PublishWithheldVersion),
+        (11, "readable", false, ResolveDivergence),
+        (11, "current", false, ResolveDivergence),
+        (10, "withheld", true, ResolveDivergence),
+        (10, "readable", true, ResolveDivergence),
+    ] {
+        let mut cluster = Cluster::with_acme_at(version);
+        cluster.done(append(&cluster, "a", vec![make::change("old", &[])]));
+        cluster.done(request("a", DocumentAction::Erase));
+        cluster.done(append(&cluster, "a", vec![make::deletion("e", DeletionReason::Erased)]));
+        let alternative = |name, content: Option<&str>| Alternative {
+            heads: vec![make::hash(name)],
+            holders: vec![PublicKey([1; 32])],
+            content: content.map(str::to_owned),
+        };
+        let alternatives = vec![alternative("withheld", None), alternative("readable", Some("{}"))];
+        let divergence = Divergence { holders: Vec::new(), alternatives };
+        let body = EventBody::Versions { hashes: Vec::new(), divergence, summary: "[]".into() };
+        let versions = NewEvent { body, ..make::change("versions", &[]) };
+        cluster.done(append(&cluster, "a", vec![make::snapshot("later", b"x"), versions]));
+
+        let heads = (chosen != "current").then(|| vec![make::hash(chosen)]);
+        cluster.done(request("a", DocumentAction::Resolve(heads)));
+        let erased = erased_document(&cluster.rows, &org("acme"), &app("alpha"), &doc("a"));
+        assert_eq!(erased.unwrap().unwrap().is_accepted, is_accepted, "{version} {chosen}");
+        assert_eq!(cluster.last_audit_entry().true_name(), Some(name), "{version} {chosen}");
+    }
 }

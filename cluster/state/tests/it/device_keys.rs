@@ -6,7 +6,7 @@ use peat_gateway_state::command::{
     ChangeLinks, ChangePresence, Entitlement, Extension, LinkChange, PresenceChange,
     ReportPresence, Transition,
 };
-use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::internal::{FORMER_KEYS_MAX, all_former_keys, current_key, device_keys};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::PresenceState;
@@ -142,5 +142,31 @@ proptest! {
                 prop_assert_eq!(keys_of(&cluster, alone), [key(alone)]);
             }
         }
+    }
+}
+
+#[test]
+fn audit_entry_names_the_devices_of_its_keys_since_version_11() {
+    for version in [10, 11] {
+        let mut cluster = Cluster::with_acme_at(version);
+        let names = |cluster: &Cluster| {
+            let details = cluster.last_audit_entry().details.into_iter().flatten();
+            let names = details.filter(|detail| detail.name == "device_name");
+            names.map(|detail| detail.value).collect::<Vec<_>>().join(" ")
+        };
+        let expected = |names| if version == 11 { names } else { "" };
+        for (node, subject) in [("old", 1), ("new", 2)] {
+            let signed = enroll::signed(node, subject);
+            cluster.done(enroll::issue("acme", "alpha", signed, Entitlement::Operator));
+        }
+        cluster.done(enroll::revoke("acme", "alpha", "old", false));
+        let changes = vec![PresenceChange::Replace(enroll::key(1))];
+        let mut replace =
+            ChangePresence::new((org("acme"), app("alpha")), Some(enroll::key(2)), changes);
+        cluster.done(Extension::ChangePresence(replace.clone()).into());
+        assert_eq!(names(&cluster), expected("new old"));
+
+        replace.derived_names = Some(vec![MeshNodeId::from_trusted("derived")]);
+        assert_eq!(Command::from(Extension::ChangePresence(replace)).minimum_version(), 11);
     }
 }

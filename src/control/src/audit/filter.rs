@@ -1,6 +1,8 @@
 //! Decides which audit entries a search matches.
 
-use peat_gateway_state::internal::{AuditName, AuditTarget, RESOURCE_NAME_DETAIL, resource_name};
+use peat_gateway_state::internal::{
+    AuditName, AuditTarget, DEVICE_NAME_DETAIL, RESOURCE_NAME_DETAIL, device_names, resource_name,
+};
 use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
 use peat_gateway_state::{ReadError, Reader};
 
@@ -93,9 +95,33 @@ impl Filter {
             return Ok(is_candidate);
         }
         let targets = targets(reader, entry)?;
-        Ok(target.as_ref().is_none_or(|parent| targets.iter().any(|one| is_within(one, parent)))
-            && text.as_ref().is_none_or(|part| mentions(entry, &targets, part)))
+        let devices = devices(reader, entry)?;
+        let has_target = |parent: &String| {
+            targets.iter().any(|one| is_within(one, parent))
+                || devices.iter().any(|name| is_device(parent, entry, name))
+        };
+        let has_text = |part: &String| {
+            mentions(entry, &targets, part)
+                || devices.iter().any(|name| name.to_lowercase().contains(part))
+        };
+        Ok(target.as_ref().is_none_or(has_target) && text.as_ref().is_none_or(has_text))
     }
+}
+
+/// Returns the names that the devices in an entry had, or have now. Entries before cluster version 11 have only keys.
+fn devices(reader: &dyn Reader, entry: &AuditEntry) -> Result<Vec<String>, ReadError> {
+    let details = entry.details.as_deref().unwrap_or_default();
+    let recorded = details.iter().filter(|detail| detail.name == DEVICE_NAME_DETAIL);
+    let current = device_names(reader, &entry.target, details)?;
+    let current = current.iter().map(ToString::to_string);
+    Ok(recorded.map(|detail| detail.value.clone()).chain(current).collect())
+}
+
+/// Returns whether `target` is the certificate of the device with this name, in an entry's formation.
+fn is_device(target: &str, entry: &AuditEntry, name: &str) -> bool {
+    let formation = AuditTarget::parse(&entry.target).path.split('/').skip(1).take(2);
+    let parts = ["certificate"].into_iter().chain(formation).chain([name]);
+    target.trim_end_matches('/').splitn(4, '/').eq(parts)
 }
 
 /// Returns an entry's target, and the same with each name that its resource has or had in place of a generated ID.

@@ -9,6 +9,7 @@ use peat_gateway_api_types::SinkOptions;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{NodeSettings, SinkType};
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
+use peat_gateway_service::internal::CredentialChanges;
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::command::SetForwarding;
 use peat_gateway_state::ids::OrgId;
@@ -97,9 +98,12 @@ impl AuditForwarding {
         }
         check_basic_auth(self.store.cluster_version(), sink_type, credentials.as_ref())?;
         settings.sink_type = sink_type.stored();
-        let (previous, mut binding) = self.decrypt_credentials(owner.as_ref(), None).await?;
+        let snapshot = self.store.read_linearizable(0).await?;
+        let reviewed_revision = reviewed_revision(&snapshot, owner.as_ref())?;
+        let (previous, mut binding) = self.decrypt_credentials_in(snapshot, owner.as_ref()).await?;
         let (credentials, generated) =
-            complete(credentials, previous.signing_secrets, &destination)?;
+            complete(credentials, previous.signing_secrets.clone(), &destination)?;
+        let changed = changed_names(&previous, &credentials.clone().unwrap_or_default());
         binding.version += 1;
         let credentials = match credentials {
             Some(credentials) => {
@@ -110,11 +114,13 @@ impl AuditForwarding {
         };
         let command = SetForwarding {
             org_id: owner.clone(),
-            expected_revision,
+            expected_revision: expected_revision.or(reviewed_revision),
             settings: Some(settings),
             credentials,
         };
-        let index = self.store.propose(call, Command::SetForwarding(command)).await?.index;
+        let command = Command::SetForwarding(command);
+        let changed = CredentialChanges::Named(&changed);
+        let index = self.store.propose_with_credentials(call, command, changed).await?.index;
         status(&self.store.read_since(index).await?, owner.as_ref(), generated)
     }
 
@@ -179,6 +185,46 @@ pub(super) fn authorize_change(call: &Call, org: Option<&str>) -> Result<Option<
         org.map_or(Resource::Platform, Resource::Organization),
     )?;
     org.map(org_id).transpose()
+}
+
+/// Returns the revision that a change must replace under the two-person rule, so that one that seems to change nothing
+/// can't undo a concurrent one.
+fn reviewed_revision(snapshot: &Snapshot, owner: Option<&OrgId>) -> Result<Option<u64>, Error> {
+    let Some(org) = owner else { return Ok(None) };
+    let revision = query::forwarding(snapshot.reader(), owner)?.map_or(0, |stored| stored.revision);
+    Ok(query::has_two_person_rule(snapshot.reader(), org)?.then_some(revision))
+}
+
+/// Returns the API's names of the credentials that differ.
+fn changed_names(old: &SinkCredentials, new: &SinkCredentials) -> Vec<&'static str> {
+    let SinkCredentials {
+        signing_secrets,
+        bearer_token,
+        headers,
+        user,
+        password,
+        token,
+        creds,
+        ca,
+        client_certificate,
+        client_key,
+        hash_key,
+    } = new;
+    let differences = [
+        ("signing_secret", signing_secrets.first() != old.signing_secrets.first()),
+        ("previous_signing_secret", signing_secrets.get(1) != old.signing_secrets.get(1)),
+        ("bearer_token", *bearer_token != old.bearer_token),
+        ("headers", *headers != old.headers),
+        ("user", *user != old.user),
+        ("password", *password != old.password),
+        ("token", *token != old.token),
+        ("creds", *creds != old.creds),
+        ("ca", *ca != old.ca),
+        ("client_certificate", *client_certificate != old.client_certificate),
+        ("client_key", *client_key != old.client_key),
+        ("hash_key", *hash_key != old.hash_key),
+    ];
+    differences.into_iter().filter_map(|(name, differs)| differs.then_some(name)).collect()
 }
 
 fn status(

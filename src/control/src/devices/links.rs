@@ -109,7 +109,9 @@ impl Links {
             Some(device) => Some(self.rosters.key_of(call, &scope, device).await?),
             None => None,
         };
-        let command = ChangeLinks::new((scope.org, scope.app), device, change);
+        let derived_names = self.rosters.derived_names(&scope, device.as_slice()).await?;
+        let mut command = ChangeLinks::new((scope.org, scope.app), device, change);
+        command.derived_names = derived_names;
         let command = Command::Extension(Extension::ChangeLinks(command));
         Ok(self.store.propose(call, command).await?.map(drop))
     }

@@ -192,11 +192,14 @@ impl Devices {
                 PresenceChange::HeartbeatCollection(Some(name).filter(|name| !name.is_empty()))
             }),
         ];
-        let command = ChangePresence::new(
+        let keys: Vec<_> = [device, replaced, unlinked].into_iter().flatten().collect();
+        let derived_names = self.rosters.derived_names(&scope, &keys).await?;
+        let mut command = ChangePresence::new(
             (scope.org, scope.app),
             device,
             changes.into_iter().flatten().collect(),
         );
+        command.derived_names = derived_names;
         Ok(self.store.propose(call, Extension::ChangePresence(command).into()).await?.index)
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
+use peat_gateway_state::internal::DEVICE_NAMES_FROM;
 use peat_gateway_state::record::Formation;
 use peat_gateway_state::{ReadError, Reader, query};
 
@@ -68,6 +69,26 @@ impl Rosters {
             describe(reader, Roster::read_named(reader, formation, &gateway, &names, unix_ms())?)
         };
         snapshot.read_long(read).await
+    }
+
+    /// Returns the node IDs without certificates from which any of these keys is derived, for the audit log. Returns
+    /// `None` if there are none, or if the cluster can't record them yet.
+    pub(super) async fn derived_names(
+        &self,
+        scope: &FormationRef,
+        keys: &[PublicKey],
+    ) -> Result<Option<Vec<MeshNodeId>>, Error> {
+        if keys.is_empty() || self.store.cluster_version() < DEVICE_NAMES_FROM {
+            return Ok(None);
+        }
+        let snapshot = self.store.read_linearizable(0).await?;
+        let formation = query::formation(snapshot.reader(), &scope.org, &scope.app)?;
+        drop(snapshot);
+        let Some(formation) = formation else { return Ok(None) };
+        let names = self.names.of(formation).await?;
+        let found = names.keys.iter().filter(|(_, own)| own.iter().any(|key| keys.contains(key)));
+        let found: Vec<_> = found.map(|(name, _)| name.clone()).collect();
+        Ok((!found.is_empty()).then_some(found))
     }
 
     /// Returns the key of the device with this node ID or endpoint ID.

@@ -103,7 +103,8 @@ impl Documents {
     /// Ends a document's divergence in favor of the version with these heads, or of the current one.
     ///
     /// # Errors
-    /// `not_found`, `invalid_body`, `quota_exceeded`, `version_not_enabled`.
+    /// `not_found`, `invalid_body`, `quota_exceeded`, `version_not_enabled`. Choosing a withheld version needs the
+    /// permission to change retention, and falls under the two-person rule.
     pub async fn resolve(
         &self,
         call: &Call,
@@ -124,14 +125,6 @@ impl Documents {
             heads.map(|heads| heads.iter().map(parse).collect()).transpose()?;
         let scope = FormationRef::parse(org, app)?;
         let key = document_key(key)?;
-        if let Some(heads) = &heads
-            && withheld(self.store.read_linearizable(0).await?.reader(), &scope, &key)?
-                .iter()
-                .any(|one| same_heads(one, heads))
-        {
-            // This may undo an erasure.
-            authorize(&call.caller, Operation::ChangeRetention, Resource::Formation(org, app))?;
-        }
         self.request(
             call,
             ChangeDocument::new((scope.org, scope.app), key, DocumentAction::Resolve(heads)),
@@ -204,10 +197,6 @@ pub fn totals(reader: &dyn Reader, formation: &Formation) -> Result<DocumentTota
 
 pub(super) fn document_key(key: &str) -> Result<DocumentKey, Error> {
     DocumentKey::parse(key).map_err(|_| Error::not_found("document", key))
-}
-
-fn same_heads(one: &[Hash32], other: &[Hash32]) -> bool {
-    one.len() == other.len() && one.iter().all(|head| other.contains(head))
 }
 
 /// Returns the heads of the versions that are withheld because they may precede the document's erasure.

@@ -3,6 +3,7 @@
 use peat_gateway_api_types::{SinkOptions, SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{Settings, SinkType};
+use peat_gateway_service::internal::CredentialChanges;
 use peat_gateway_state::Command;
 use peat_gateway_state::command::UpdateSink;
 use peat_gateway_state::ids::OrgId;
@@ -91,7 +92,12 @@ impl Sinks {
             self.check_filter(call, &org_id, Some(&sink_id), filter).await?;
         }
         let mut generated = None;
+        let mut changed = Vec::new();
         if let Some(stored) = stored {
+            if let Some(key) = changes.credentials.as_ref().and_then(|new| new.hash_key.as_ref()) {
+                let old_key = self.decrypt(&stored).await?.and_then(|old| old.hash_key);
+                changed.extend((old_key.as_ref() != Some(key)).then_some("hash_key"));
+            }
             let keep = spec.keep_credentials.as_deref();
             generated = self
                 .resolve(call, &stored, settings, changes.credentials, keep, &mut command)
@@ -101,7 +107,10 @@ impl Sinks {
                 command.expected_revision.get_or_insert(stored.sink.revision);
             }
         }
-        let proposed = self.store.propose(call, Command::UpdateSink(command)).await;
+        // Of a sink's credentials, only the hash key matters to the review.
+        let changed = CredentialChanges::Named(&changed);
+        let command = Command::UpdateSink(command);
+        let proposed = self.store.propose_with_credentials(call, command, changed).await;
         let Reply { value: sink, index } = sink(proposed.map_err(|error| {
             if expected_revision.is_none() && error.code == code::PRECONDITION_FAILED {
                 let detail = "another request changed the sink concurrently; send the update again";

@@ -1,11 +1,11 @@
-//! Reviews changes that could create another approver, or let somebody else sign in as one.
+//! Reviews changes that could create another approver, let somebody else sign in as one, or reveal a mesh's secret.
 
 use std::collections::BTreeMap;
 
 use peat_gateway_api_types::UsedFor;
 use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::command::{
-    ChangeDirectory, CreateApiToken, DirectoryChange, PutProvider, RotateApiToken,
+    ChangeDirectory, CreateApiToken, DirectoryChange, PutProvider, RotateApiToken, UpdateFormation,
 };
 use peat_gateway_state::internal::quoted;
 use peat_gateway_state::record::{ApiToken, Grant, Grantee, Identity, Provider, Role};
@@ -78,6 +78,33 @@ fn can_approve(role: Role) -> bool {
 fn is_guarded_token(caller: &Caller, grant: &Grant) -> bool {
     Operation::ChangeAccess.roles().contains(&grant.role)
         && (grant.org_id.is_none() || !caller.may(Operation::ChangeAccess, Resource::Platform))
+}
+
+/// Once a formation shares its secret, enrolling a device is as good as exporting the credentials.
+pub(super) fn formation(
+    state: &dyn Reader,
+    update: &UpdateFormation,
+) -> Result<Option<String>, Error> {
+    let UpdateFormation {
+        org_id,
+        app_id,
+        enrollment_policy,
+        enrollment,
+        // These don't decide who can enroll.
+        expected_revision: _,
+        status: _,
+        static_peers: _,
+    } = update;
+    let Some(stored) = query::formation(state, org_id, app_id)? else { return Ok(None) };
+    let starts_sharing = enrollment.is_some_and(|new| new.shares_secret)
+        && !stored.enrollment_settings().shares_secret;
+    Ok(starts_sharing.then(|| {
+        let policy = format!("{:?}", enrollment_policy.unwrap_or(stored.enrollment_policy));
+        let policy = policy.to_lowercase();
+        format!(
+            "share the secret of {app_id} with every device that enrolls under the policy {policy}"
+        )
+    }))
 }
 
 /// Describes a change that exempts more people from a directory, or trusts it for longer.
@@ -163,6 +190,6 @@ fn shown(value: &Value) -> String {
         Value::Array(items) => {
             format!("[{}]", items.iter().map(shown).collect::<Vec<_>>().join(","))
         }
-        other => super::sinks::shown(other),
+        other => super::destinations::shown(other),
     }
 }

@@ -1,13 +1,13 @@
-//! Reviews changes that delete documents or audit entries, or that take them elsewhere.
+//! Reviews changes that delete documents or audit entries, take them elsewhere, or bring erased ones back.
 
-use peat_gateway_state::command::{SetAuditRetention, SetForwarding, SetPolicies};
-use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::internal::quoted;
-use peat_gateway_state::record::{CollectionPolicy, may_remove_more};
+use peat_gateway_state::command::{ChangeDocument, SetAuditRetention, SetForwarding, SetPolicies};
+use peat_gateway_state::ids::{DocumentKey, Hash32, OrgId};
+use peat_gateway_state::internal::{erased_after, erased_document, publishes_withheld, quoted};
+use peat_gateway_state::record::{CollectionPolicy, ForwardingSettings, may_remove_more};
 use peat_gateway_state::{Reader, query};
 use serde_json::json;
 
-use super::Needs;
+use super::{CredentialChanges, Needs, destinations, sinks};
 use crate::{Error, Operation};
 
 pub(super) fn policies(state: &dyn Reader, set: &SetPolicies) -> Result<Needs, Error> {
@@ -15,9 +15,12 @@ pub(super) fn policies(state: &dyn Reader, set: &SetPolicies) -> Result<Needs, E
     let has_documents = query::formation(state, org, app)?.is_some_and(|one| one.documents > 0);
     let stored = query::collection_policies(state, org, app)?.policies;
     let removes = has_documents && may_remove_more(&stored, policies);
-    let mut needs = Needs::from(removes.then(|| {
+    let publishes = may_publish_erased(state, set, &stored)?;
+    let mut needs = Needs::from((removes || publishes).then(|| {
         let policies: Vec<String> = policies.iter().map(ToString::to_string).collect();
-        format!("set the collection policies of {app} to {}", quoted(&policies.join(", ")))
+        let policies = quoted(&policies.join(", "));
+        let risk = if publishes { ", which may publish copies of erased documents" } else { "" };
+        format!("set the collection policies of {app} to {policies}{risk}")
     }));
     // Keeping versions beyond the organization's age limit amounts to raising that limit.
     let retention = query::organization(state, org)?.and_then(|one| one.history_retention);
@@ -28,10 +31,58 @@ pub(super) fn policies(state: &dyn Reader, set: &SetPolicies) -> Result<Needs, E
         };
         limit_ms.is_some() && new.keep_versions_ms > limit_ms && !stored.iter().any(is_stored)
     };
-    if removes || policies.iter().any(outlasts_limit) {
+    if removes || publishes || policies.iter().any(outlasts_limit) {
         needs.permissions.push(Operation::ChangeRetention);
     }
     Ok(needs)
+}
+
+/// A version field decides whether a copy was written after its erasure. One that holds a later time, such as a due
+/// date, makes every copy look new.
+fn may_publish_erased(
+    state: &dyn Reader,
+    set: &SetPolicies,
+    stored: &[CollectionPolicy],
+) -> Result<bool, Error> {
+    let SetPolicies { org_id: org, app_id: app, policies, .. } = set;
+    if policies.iter().all(|policy| policy.version_fields.is_empty()) {
+        return Ok(false);
+    }
+    for document in erased_after(state, org, app, 0)? {
+        let fields = version_fields(policies, &document);
+        let is_reordered = !fields.is_empty() && fields != version_fields(stored, &document);
+        if is_reordered
+            && erased_document(state, org, app, &document)?.is_some_and(|one| !one.is_accepted)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn version_fields<'p>(policies: &'p [CollectionPolicy], document: &DocumentKey) -> &'p [String] {
+    let policy = policies.iter().find(|policy| policy.matches(document.collection()));
+    policy.map_or(&[], |policy| &policy.version_fields)
+}
+
+/// Publishing a withheld version undoes an erasure, so it needs as much as the erasure did.
+pub(super) fn resolution(
+    state: &dyn Reader,
+    command: &ChangeDocument,
+    heads: &[Hash32],
+) -> Result<Needs, Error> {
+    let ChangeDocument { org_id: org, app_id: app, document, .. } = command;
+    if !publishes_withheld(state, org, app, document, heads)? {
+        return Ok(Needs::default());
+    }
+    let mut heads: Vec<String> = heads.iter().map(ToString::to_string).collect();
+    heads.sort_unstable();
+    let description = format!(
+        "publish the version {} of the erased document {} of {app}, and later ones",
+        heads.join(","),
+        quoted(document.as_str())
+    );
+    Ok(Needs { permissions: vec![Operation::ChangeRetention], ..Some(description).into() })
 }
 
 pub(super) fn audit_retention(
@@ -43,19 +94,42 @@ pub(super) fn audit_retention(
     Ok(shorter.map(|age_ms| format!("remove audit entries after {age_ms} ms")))
 }
 
-/// Stopping or redirecting the forwarding hides later actions from those who watch them.
-pub(super) fn forwarding(state: &dyn Reader, set: &SetForwarding) -> Result<Option<String>, Error> {
-    let Some(current) = query::forwarding(state, set.org_id.as_ref())? else { return Ok(None) };
-    Ok(match &set.settings {
-        None => Some("stop forwarding the audit log".to_owned()),
-        Some(settings) if *settings == current.settings => None,
-        Some(settings) => {
-            let what = if settings.checkpoints_only { "only checkpoints of " } else { "" };
-            let whose = if settings.all_chains { " and those of all organizations" } else { "" };
-            let destination = super::sinks::shown(&json!(settings.sink_type));
-            Some(format!("forward {what}the audit log{whose} to {destination}"))
-        }
-    })
+/// Stopping or redirecting the forwarding hides later actions from those who watch them. So does any credential that
+/// the destination rejects, or that selects another account there.
+pub(super) fn forwarding(
+    state: &dyn Reader,
+    set: &SetForwarding,
+    changes: CredentialChanges<'_>,
+) -> Result<Option<String>, Error> {
+    let SetForwarding { org_id, settings, expected_revision: _, credentials: _ } = set;
+    let current = query::forwarding(state, org_id.as_ref())?.map(|current| current.settings);
+    let Some(settings) = settings else {
+        return Ok(current.map(|_| "stop forwarding the audit log".to_owned()));
+    };
+    let Some(current) = current else {
+        let Some(org) = org_id else { return Ok(None) };
+        let risks = destinations::trimmed_sinks(state, org, None, &settings.sink_type)?;
+        let risks = (!risks.is_empty()).then(|| sinks::listed(&risks));
+        return Ok(risks.map(|risks| format!("{}, which {risks}", forwarding_to(settings))));
+    };
+    let credentials = match changes {
+        CredentialChanges::Unknown => Some("any".to_owned()),
+        CredentialChanges::Named([]) => None,
+        CredentialChanges::Named(names) => Some(names.join(", ")),
+    };
+    let parts = [
+        (*settings != current).then(|| forwarding_to(settings)),
+        credentials.map(|names| format!("change the credentials of audit forwarding: {names}")),
+    ];
+    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    Ok((!parts.is_empty()).then(|| parts.join(", and ")))
+}
+
+fn forwarding_to(settings: &ForwardingSettings) -> String {
+    let ForwardingSettings { sink_type, checkpoints_only, all_chains } = settings;
+    let what = if *checkpoints_only { "only checkpoints of " } else { "" };
+    let whose = if *all_chains { " and those of all organizations" } else { "" };
+    format!("forward {what}the audit log{whose} to {}", destinations::shown(&json!(sink_type)))
 }
 
 pub(super) fn relocation(state: &dyn Reader, org: &OrgId) -> Result<Option<String>, Error> {

@@ -5,6 +5,8 @@
 
 mod access;
 mod content;
+mod destinations;
+pub(crate) mod redaction;
 pub(crate) mod sinks;
 
 use peat_gateway_cluster::Consistency;
@@ -34,6 +36,15 @@ impl NeededApproval {
     }
 }
 
+/// What a command does to credentials. It carries them encrypted, so only its proposer can tell.
+#[derive(Clone, Copy, Debug)]
+pub enum CredentialChanges<'n> {
+    /// The proposer hasn't compared them, so all of them count as changed.
+    Unknown,
+    /// The request adds, replaces or removes the credentials with these names. Restating a stored value is no change.
+    Named(&'n [&'static str]),
+}
+
 /// What a change needs beyond its command's permission.
 #[derive(Debug, Default)]
 struct Needs {
@@ -52,6 +63,7 @@ pub(crate) async fn authorize_request(
     cluster: &dyn Cluster,
     caller: &Caller,
     Request { target: Target { org, app, .. }, permission, approval, .. }: Request<'_>,
+    credentials: CredentialChanges<'_>,
 ) -> Result<Option<NeededApproval>, Error> {
     let resource = Resource::of(org, app);
     match permission {
@@ -64,7 +76,7 @@ pub(crate) async fn authorize_request(
         Approval::Always(action) | Approval::InApply(action) => Some(action),
         Approval::Reviewed(change) => {
             let state = cluster.read(Consistency::default(), READ_TIMEOUT).await?;
-            let needs = review(state.reader(), caller, change)?;
+            let needs = review(state.reader(), caller, change, credentials)?;
             for operation in needs.permissions {
                 authorize(caller, operation, resource)?;
             }
@@ -74,13 +86,22 @@ pub(crate) async fn authorize_request(
     Ok(action.map(|action| NeededApproval { org_id: org.cloned(), action, is_demanded_by_apply }))
 }
 
-fn review(state: &dyn Reader, caller: &Caller, change: Change<'_>) -> Result<Needs, Error> {
+fn review(
+    state: &dyn Reader,
+    caller: &Caller,
+    change: Change<'_>,
+    credentials: CredentialChanges<'_>,
+) -> Result<Needs, Error> {
     Ok(match change {
         Change::Seek(seek) => sinks::seek(state, seek)?,
-        Change::Sink(update) => sinks::update(state, update)?,
+        Change::NewSink(create) => sinks::creation(state, create)?.into(),
+        Change::Sink(update) => sinks::update(state, update, credentials)?,
+        Change::Repair(org, sink) => sinks::repair(state, org, sink)?.into(),
+        Change::Formation(update) => access::formation(state, update)?.into(),
+        Change::Resolution(command, heads) => content::resolution(state, command, heads)?,
         Change::Decoding(set) => sinks::decoding(state, set)?,
         Change::Policies(set) => content::policies(state, set)?,
-        Change::Forwarding(set) => content::forwarding(state, set)?.into(),
+        Change::Forwarding(set) => content::forwarding(state, set, credentials)?.into(),
         Change::AuditRetention(set) => content::audit_retention(state, set)?.into(),
         Change::Move(org) => content::relocation(state, org)?.into(),
         Change::Directory(change) => access::directory(state, change)?.into(),

@@ -1,13 +1,15 @@
 //! Reviews changes that let a sink deliver more, deliver it elsewhere, or lose events.
 
 use peat_gateway_api_types::SinkOptions;
-use peat_gateway_state::command::{SeekSink, SeekTarget, SetSinkDecoding, UpdateSink};
-use peat_gateway_state::internal::quoted;
+use peat_gateway_state::command::{CreateSink, SeekSink, SeekTarget, SetSinkDecoding, UpdateSink};
+use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::record::{Decoding, GuardedAction, Redaction, Sink, SinkKind, SinkStart};
 use peat_gateway_state::{Reader, query};
 use serde_json::{Value, json};
 
-use super::Needs;
+use super::destinations::{Writer, destination, effects_on_others, label, shown, trims};
+use super::redaction::exposures;
+use super::{CredentialChanges, Needs};
 use crate::{Error, Operation};
 
 pub(super) fn seek(state: &dyn Reader, seek: &SeekSink) -> Result<Needs, Error> {
@@ -22,22 +24,57 @@ pub(super) fn seek(state: &dyn Reader, seek: &SeekSink) -> Result<Needs, Error> 
     Ok(Needs { approval, ..Needs::default() })
 }
 
-pub(super) fn update(state: &dyn Reader, update: &UpdateSink) -> Result<Needs, Error> {
-    let UpdateSink {
+/// The gateway may never have had the documents that a repair deletes, so nothing can deliver them again.
+pub(super) fn repair(
+    state: &dyn Reader,
+    org: &OrgId,
+    sink: &SinkId,
+) -> Result<Option<String>, Error> {
+    Ok(query::sink(state, org, sink)?.map(|sink| {
+        format!(
+            "repair the sink {}, which deletes the documents that only its destination has: {}",
+            label(&sink),
+            shown(&destination(&sink.sink_type))
+        )
+    }))
+}
+
+pub(super) fn creation(state: &dyn Reader, create: &CreateSink) -> Result<Option<String>, Error> {
+    let CreateSink {
         org_id,
-        sink_id,
-        expected_revision: _,
-        enabled,
         sink_type,
         filter,
-        credentials,
-        order,
-        attempts_max,
-        name,
-        unwrap_value,
-        payload,
         redaction,
-    } = update;
+        name,
+        // These differ between the attempt that is approved and the one that succeeds.
+        sink_id: _,
+        credentials: _,
+        // Changing these afterward needs no approval.
+        start: _,
+        order: _,
+        attempts_max: _,
+        unwrap_value: _,
+        payload: _,
+    } = create;
+    let redaction = &redaction.clone().unwrap_or_default();
+    let writer = Writer { kind: sink_type, filter, redaction };
+    let risks = effects_on_others(state, org_id, None, &writer)?;
+    let settings = [
+        Some(("destination", destination(sink_type))),
+        Some(("filter", json!(filter))),
+        Some(("redact", redacted_fields(redaction))),
+        name.as_ref().map(|name| ("name", json!(name))),
+    ];
+    Ok((!risks.is_empty())
+        .then(|| format!("create a sink, which {}: {}", listed(&risks), assignments(settings))))
+}
+
+pub(super) fn update(
+    state: &dyn Reader,
+    update: &UpdateSink,
+    changes: CredentialChanges<'_>,
+) -> Result<Needs, Error> {
+    let UpdateSink { org_id, sink_id, sink_type, filter, credentials, redaction, .. } = update;
     // `apply` rejects the request or, for a retry, returns the earlier result.
     let Some(old) = query::sink(state, org_id, sink_id)? else { return Ok(Needs::default()) };
     let old_fields = old.redaction.clone().unwrap_or_default();
@@ -47,6 +84,15 @@ pub(super) fn update(state: &dyn Reader, update: &UpdateSink) -> Result<Needs, E
 
     let fields = redaction.as_ref().unwrap_or(&old_fields);
     let mut risks = exposures(&old_fields, &old_options, fields, &options);
+    let sets_hash_key = match changes {
+        CredentialChanges::Unknown => credentials.is_some(),
+        CredentialChanges::Named(names) => names.contains(&"hash_key"),
+    };
+    // Hashing a field that was delivered in plaintext reveals nothing, whoever knows the key.
+    let hashes_hidden_fields = !old_fields.hash.is_empty() || !risks.is_empty();
+    if sets_hash_key && !fields.hash.is_empty() && hashes_hidden_fields {
+        risks.push("sets a hash key, with which the requester can test guesses".to_owned());
+    }
     let mut permissions = Vec::new();
     if !risks.is_empty() {
         permissions.extend(to_weaken_redaction(&old.sink_type));
@@ -63,28 +109,73 @@ pub(super) fn update(state: &dyn Reader, update: &UpdateSink) -> Result<Needs, E
     risks.extend(earlier_deletion(&old_options, &options));
     if let Some(new) = sink_type {
         risks.extend(deletion_by_move(state, &old, new)?);
+        risks.extend(trims(new, &old.sink_type).then(|| "trims its stream sooner".to_owned()));
     }
+    let before = Writer { kind: &old.sink_type, filter: &old.filter, redaction: &old_fields };
+    let after = Writer {
+        kind: sink_type.as_ref().unwrap_or(&old.sink_type),
+        filter: filter.as_ref().unwrap_or(&old.filter),
+        redaction: fields,
+    };
+    let existing = effects_on_others(state, org_id, Some(sink_id), &before)?;
+    let effects = effects_on_others(state, org_id, Some(sink_id), &after)?;
+    risks.extend(effects.into_iter().filter(|effect| !existing.contains(effect)));
 
-    let settings = [
+    let description = (!risks.is_empty()).then(|| {
+        format!(
+            "update the sink {}, which {}: {}",
+            label(&old),
+            listed(&risks),
+            settings_of(update)
+        )
+    });
+    Ok(Needs { permissions, ..description.into() })
+}
+
+/// Formats everything that an update sets.
+fn settings_of(update: &UpdateSink) -> String {
+    let UpdateSink {
+        org_id: _,
+        sink_id: _,
+        expected_revision: _,
+        enabled,
+        sink_type,
+        filter,
+        credentials,
+        order,
+        attempts_max,
+        name,
+        unwrap_value,
+        payload,
+        redaction,
+    } = update;
+    assignments([
         sink_type.as_ref().map(|new| ("destination", destination(new))),
         filter.as_ref().map(|new| ("filter", json!(new))),
         credentials.as_ref().map(|_| ("credentials", json!("replaced"))),
-        redaction.as_ref().map(|new| ("redact", json!({ "drop": new.drop, "hash": new.hash }))),
+        redaction.as_ref().map(|new| ("redact", redacted_fields(new))),
         payload.map(|new| ("payload", json!(new.word()))),
         unwrap_value.map(|new| ("unwrap_value", json!(new))),
         order.map(|new| ("order", json!(format!("{new:?}").to_lowercase()))),
         attempts_max.map(|new| ("attempts_max", json!(new))),
         enabled.map(|new| ("enabled", json!(new))),
         name.as_ref().map(|new| ("name", json!(new))),
-    ];
+    ])
+}
+
+fn redacted_fields(redaction: &Redaction) -> Value {
+    json!({ "drop": redaction.drop, "hash": redaction.hash })
+}
+
+fn assignments(settings: impl IntoIterator<Item = Option<(&'static str, Value)>>) -> String {
     let settings = settings.into_iter().flatten();
     let settings: Vec<_> = settings.map(|(name, new)| format!("{name}={}", shown(&new))).collect();
-    let description = (!risks.is_empty()).then(|| {
-        // The risks name fields, which can contain any character.
-        let risks = risks.join(", and ").replace(|c: char| c == '`' || c.is_control(), "?");
-        format!("update the sink {}, which {risks}: {}", label(&old), settings.join(", "))
-    });
-    Ok(Needs { permissions, ..description.into() })
+    settings.join(", ")
+}
+
+/// Joins risks for an approver. They name fields, which can contain any character.
+pub(super) fn listed(risks: &[String]) -> String {
+    risks.join(", and ").replace(|c: char| c == '`' || c.is_control(), "?")
 }
 
 pub(super) fn decoding(state: &dyn Reader, set: &SetSinkDecoding) -> Result<Needs, Error> {
@@ -158,84 +249,4 @@ fn local_folder(kind: &SinkKind) -> Option<String> {
 /// Weakening a redaction needs the same permission as creating an unredacted sink with that destination.
 fn to_weaken_redaction(kind: &SinkKind) -> Option<Operation> {
     (kind.name() != "Webhook").then_some(Operation::ReachInside)
-}
-
-fn label(sink: &Sink) -> String {
-    match &sink.name {
-        Some(name) => format!("{} ({})", quoted(name), sink.sink_id),
-        None => sink.sink_id.to_string(),
-    }
-}
-
-/// Returns a destination with all of its settings and options.
-fn destination(kind: &SinkKind) -> Value {
-    match kind {
-        SinkKind::Described { kind, settings, .. } => {
-            json!({ kind: serde_json::from_str(settings).unwrap_or_else(|_| json!(settings)) })
-        }
-        other => json!(other),
-    }
-}
-
-/// Formats a setting for an approver. A backtick is escaped, because error messages put the whole change between two.
-pub(super) fn shown(value: &Value) -> String {
-    value.to_string().replace('`', "\\u0060")
-}
-
-/// Describes each way in which a destination may learn more about a field than under the old settings.
-pub fn exposures(
-    old: &Redaction,
-    old_options: &SinkOptions,
-    new: &Redaction,
-    new_options: &SinkOptions,
-) -> Vec<String> {
-    let mut found = Vec::new();
-    for field in old.drop.iter().chain(&old.hash).filter(|field| !new.drop.contains(field)) {
-        match (old.drop.contains(field), new.hash.contains(field)) {
-            (true, true) => found.push(format!(
-                "delivers a hash of the field '{field}', which is currently dropped"
-            )),
-            (true, false) => {
-                found.push(format!("exposes the field '{field}', which is currently dropped"))
-            }
-            (false, false) => {
-                found.push(format!("exposes the field '{field}', which is currently hashed"))
-            }
-            (false, true) => {}
-        }
-    }
-    match added(&old_options.keep_fields, &new_options.keep_fields, PartialEq::eq) {
-        Added::Nothing => {}
-        Added::All => {
-            found.push("exposes all fields, of which only some are currently kept".to_owned())
-        }
-        Added::Some(fields) => found.extend(
-            fields
-                .iter()
-                .map(|field| format!("exposes the field '{field}', which currently isn't kept")),
-        ),
-    }
-    found
-}
-
-/// What a new list selects beyond an old one, if an empty list selects everything.
-pub enum Added<'l, T> {
-    /// Nothing more.
-    Nothing,
-    /// These items.
-    Some(Vec<&'l T>),
-    /// Everything.
-    All,
-}
-
-/// Compares two lists. `includes` says whether an old item covers a new one.
-pub fn added<'l, T>(old: &[T], new: &'l [T], includes: impl Fn(&T, &T) -> bool) -> Added<'l, T> {
-    let others: Vec<&T> =
-        new.iter().filter(|new| !old.iter().any(|old| includes(old, new))).collect();
-    match (old, new) {
-        ([], _) => Added::Nothing,
-        (_, []) => Added::All,
-        _ if others.is_empty() => Added::Nothing,
-        _ => Added::Some(others),
-    }
 }

@@ -1,6 +1,8 @@
 //! The details of requests about presence and notifiers.
 
 use crate::command::{ChangePresence, PresenceChange, SetNotifier};
+use crate::description::DEVICE_NAME_DETAIL;
+use crate::ids::MeshNodeId;
 use crate::record::AuditDetail;
 
 fn optional(name: &str, value: Option<impl ToString>) -> AuditDetail {
@@ -19,7 +21,12 @@ pub(super) fn of_presence(command: &ChangePresence) -> Vec<AuditDetail> {
             optional("heartbeat_collection", name.as_ref())
         }
     });
-    command.device.map(|key| AuditDetail::new("device", key)).into_iter().chain(changes).collect()
+    let device = command.device.map(|key| AuditDetail::new("device", key));
+    device.into_iter().chain(changes).chain(of_names(command.derived_names.as_deref())).collect()
+}
+
+pub(super) fn of_names(names: Option<&[MeshNodeId]>) -> impl Iterator<Item = AuditDetail> {
+    names.into_iter().flatten().map(|name| AuditDetail::new(DEVICE_NAME_DETAIL, name))
 }
 
 pub(super) fn of_notifier(command: &SetNotifier) -> Vec<AuditDetail> {

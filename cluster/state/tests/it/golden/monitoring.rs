@@ -1,7 +1,7 @@
 //! Golden bytes of the records and commands of presence, notifiers and kept versions.
 
 use peat_gateway_state::command::*;
-use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::internal::{FormerKey, FormerKeys, KeyChange};
 use peat_gateway_state::record::*;
 
@@ -83,6 +83,9 @@ fn presence(samples: &mut Samples, fence: Fence) -> Vec<Extension> {
     samples.add_variants(&changes);
     let change = ChangePresence::new(formation.clone(), Some(device), changes.into());
     samples.add("full", &change);
+    let mut named = change.clone();
+    named.derived_names = Some(vec![MeshNodeId::from_trusted("unit-1")]);
+    samples.add("named", &named);
     let mut transition = Transition::new(device, Some(PresenceState::Silent), Some(1));
     transition.event = Some("{}".into());
     samples.add("full", &transition);

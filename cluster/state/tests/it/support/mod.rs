@@ -9,10 +9,10 @@ use peat_gateway_state::command::{ClaimEpoch, Fence, InitializeCluster};
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{Epoch, NodeId};
 pub(crate) use peat_gateway_state::internal::MemoryRows as Rows;
-use peat_gateway_state::record::{ClusterSettings, OrganizationRow};
+use peat_gateway_state::record::{AuditEntry, ClusterSettings, OrganizationRow};
 use peat_gateway_state::space::Space;
 use peat_gateway_state::{
-    Applied, Command, EntryPosition, Envelope, Outcome, VERSION, apply, codec,
+    Applied, Command, EntryPosition, Envelope, Outcome, VERSION, apply, codec, query,
 };
 
 /// Leaves rows out of a comparison.
@@ -143,6 +143,14 @@ impl Cluster {
             Outcome::Refused(rejection) => rejection.code,
             outcome => panic!("{command:?} was not rejected: {outcome:?}"),
         }
+    }
+
+    /// Returns the newest entry in the audit chain of `acme`.
+    pub(crate) fn last_audit_entry(&self) -> AuditEntry {
+        let org = make::org("acme");
+        let head = query::audit_head(&self.rows, Some(&org)).expect("rows in memory are read");
+        let entry = query::audit_entry(&self.rows, Some(&org), head.number);
+        entry.expect("rows in memory are read").expect("the chain has an entry")
     }
 
     /// The index that the next entry gets.

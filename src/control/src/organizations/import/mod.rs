@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Every resource is a log entry of its own, so one that is rejected doesn't affect the others. The two-person
-//! rule doesn't apply, because an import deletes nothing and its providers can't authenticate people.
+//! rule applies as to any other creation.
 
 mod commands;
 
