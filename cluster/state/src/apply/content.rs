@@ -130,13 +130,16 @@ pub(super) fn erase(
     if query::erasures(&work.rows, org)?.len() >= DOCUMENT_REQUESTS_MAX {
         return reject(Message::TooManyDocumentRequests);
     }
+    let trace = erased::begin_trace(work, org, app, document)?;
     erased::remember(work, org, app, document, erased)?;
     work.effects.configuration = true;
     let Some(formation) = query::formation(&work.rows, org, app)? else {
-        return deleted_formations::erase(work, org, app, document);
+        deleted_formations::erase(work, org, app, document)?;
+        return erased::finish_trace(work, org, app, document, trace);
     };
     let is_observed = formation.status == FormationStatus::Active && !is_held(&work.rows)?;
     journal::append_erasure(work, formation, document)?;
+    erased::finish_trace(work, org, app, document, trace)?;
     if is_observed {
         let mut requests = query::document_requests(&work.rows, org, app)?;
         requests.pending.insert(document.clone(), (DocumentAction::Erase, work.entry.index));

@@ -6,11 +6,14 @@ use crate::codec::take_text;
 use crate::command::{COVERAGE_FROM, CoverageUpdate, ReportCoverage};
 use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
 use crate::outcome::Outcome;
+use crate::query::recovery::erased_document;
+use crate::record::periods::{DeletedDestination, DeliveryPeriods};
 use crate::record::{
-    BackfillScope, Coverage, DeadLetter, EventKind, PendingRepair, Sink, SinkFilter, SkipReason,
+    BackfillScope, Coverage, DeadLetter, EventKind, Opening, PendingRepair, Sink, SinkFilter,
+    SkipReason,
 };
 use crate::space::Space;
-use crate::version_gates::SINK_ROUTES_FROM;
+use crate::version_gates::{DELIVERY_PERIODS_FROM, SINK_ROUTES_FROM};
 use crate::{keys, query};
 
 /// Starts the record of a new sink, whose first event follows the sequence `start`.
@@ -26,31 +29,66 @@ pub(super) fn create(
     }
     let mut coverage =
         Coverage { filter: filter.clone(), filter_after: start, ..Coverage::default() };
+    coverage.periods = work.has_version(DELIVERY_PERIODS_FROM)?.then(DeliveryPeriods::default);
     coverage.skip(SkipReason::StartedLater, 0, start, work.entry.now);
     write(work, org, sink, &coverage)
 }
 
-/// Remembers the format in which a sink that is about to be deleted has delivered to its destination.
-pub(super) fn record_deletion(
-    work: &mut ApplyContext<'_>,
-    org: &OrgId,
-    sink: &SinkId,
-) -> Decided<()> {
+/// Remembers what a sink that is about to be deleted has delivered to its destination, and in which format.
+pub(super) fn record_deletion(work: &mut ApplyContext<'_>, sink: &Sink) -> Decided<()> {
     if !is_recorded(work)? {
         return Ok(());
     }
-    let key = keys::sink_coverage(org, sink);
-    if let Some(Coverage {
-        destination: Some(destination),
-        format: Some(format),
-        reformatted_through,
-        ..
-    }) = work.rows.record(Space::SinkHistory, &key)?
-    {
-        let key = keys::deleted_sink(org, destination);
-        work.rows.put_record(Space::EventIndex, key, &(format, reformatted_through))?;
+    let coverage = query::coverage(&work.rows, sink)?;
+    let Some((destination, format)) = coverage.destination.zip(coverage.format) else {
+        return Ok(());
+    };
+    let key = keys::deleted_sink(&sink.org_id, destination);
+    let mut deleted: DeletedDestination =
+        work.rows.record(Space::EventIndex, &key)?.unwrap_or_default();
+    deleted.format = format;
+    deleted.reformatted_through = coverage.reformatted_through;
+    if work.has_version(DELIVERY_PERIODS_FROM)? {
+        let periods = coverage.periods.unwrap_or_else(|| DeliveryPeriods::unrecorded(sink, None));
+        deleted.add(sink, &periods, journal_head(work, sink)?);
     }
-    Ok(())
+    Ok(work.rows.put_record(Space::EventIndex, key, &deleted)?)
+}
+
+/// Records that a sink's destination may have lost the events after a sequence, including the deletions of erasures.
+pub(super) fn record_loss(work: &mut ApplyContext<'_>, sink: &Sink, after: u64) -> Decided<()> {
+    let mut coverage = query::coverage(&work.rows, sink)?;
+    let Some(periods) = &mut coverage.periods else { return Ok(()) };
+    let cursor = query::cursor(&work.rows, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
+    periods.retract(after, u64::MAX, &cursor, journal_head(work, sink)?);
+    write(work, &sink.org_id, &sink.sink_id, &coverage)
+}
+
+/// Records that the deletions of erasures among these dead letters will never reach the current location. Returns
+/// whether there are any.
+fn retract_erasures(
+    work: &ApplyContext<'_>,
+    sink: &Sink,
+    coverage: &mut Coverage,
+    letters: &[DeadLetter],
+) -> Decided<bool> {
+    let Some(periods) = &mut coverage.periods else { return Ok(false) };
+    let mut sequences = Vec::new();
+    for DeadLetter { app_id, document, sequence, .. } in letters {
+        let erased = erased_document(&work.rows, &sink.org_id, app_id, document)?;
+        if erased.and_then(|one| one.trace).is_some_and(|trace| trace.sequence == *sequence) {
+            sequences.push(*sequence);
+        }
+    }
+    let cursor = query::cursor(&work.rows, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
+    for sequence in &sequences {
+        periods.retract(sequence - 1, *sequence, &cursor, journal_head(work, sink)?);
+    }
+    Ok(!sequences.is_empty())
+}
+
+fn journal_head(work: &ApplyContext<'_>, sink: &Sink) -> Decided<u64> {
+    Ok(query::counters(&work.rows, &sink.org_id)?.journal_last)
 }
 
 /// Records that a seek or a repair is about to move a sink's cursor.
@@ -64,6 +102,9 @@ pub(super) fn record_move(
         return Ok(());
     }
     let mut coverage = query::coverage(&work.rows, sink)?;
+    if let Some(periods) = &mut coverage.periods {
+        periods.jump(from, to, journal_head(work, sink)?);
+    }
     coverage.rewind(to);
     coverage.skip(SkipReason::Seek, from, to, work.entry.now);
     coverage.repair = None;
@@ -89,7 +130,7 @@ pub(super) fn record_discards(
         work.rows.put_record(Space::SinkHistory, key, &newest)?;
     }
     let mut coverage = query::coverage(&work.rows, &sink)?;
-    if !coverage.backfills.is_empty() {
+    if retract_erasures(work, &sink, &mut coverage, letters)? || !coverage.backfills.is_empty() {
         coverage.restart_backfills();
         write(work, org, id, &coverage)?;
         sink_row::reopen(work, sink)?;
@@ -103,26 +144,11 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportCoverage) -> De
     check_revision(Some(revision), sink.revision)?;
     let mut coverage = query::coverage(&work.rows, &sink)?;
     match update {
-        CoverageUpdate::Opened(opening) => {
-            let head = query::counters(&work.rows, &org_id)?.journal_last;
-            // A deleted sink may have delivered the same events to this destination. With the same settings, they must
-            // keep their IDs, and with others, they must not.
-            let predecessor = keys::deleted_sink(&org_id, opening.destination);
-            if coverage.format.is_none()
-                && let Some((format, through)) =
-                    work.rows.record(Space::EventIndex, &predecessor)?
-            {
-                coverage.reformatted_through =
-                    if opening.format == Some(format) { through } else { head };
-            }
-            let is_reformatted = opening.format.is_some() && opening.format != coverage.format;
-            coverage.open(&sink.filter, opening, head, work.entry.now);
-            if is_reformatted && version::current(&work.rows)? >= SINK_ROUTES_FROM {
-                let skips = coverage.skips.iter_mut();
-                for skip in skips.filter(|skip| skip.reason == SkipReason::Reformatted) {
-                    skip.is_accepted = false;
-                }
-            }
+        CoverageUpdate::Opened(opening) => open(work, &sink, &mut coverage, opening)?,
+        CoverageUpdate::Withheld(events) => {
+            let known = coverage.withheld.get_or_insert_default();
+            events.into_iter().for_each(|event| event.add_to(known));
+            work.effects.cursors = true;
         }
         CoverageUpdate::Backfilled { index, position, sent } => {
             let Some(running) = coverage.backfills.first_mut().filter(|one| one.index == index)
@@ -153,6 +179,45 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportCoverage) -> De
     }
     write(work, &org_id, &sink_id, &coverage)?;
     Ok(Outcome::Done)
+}
+
+/// Records the settings with which delivery is about to start.
+fn open(
+    work: &ApplyContext<'_>,
+    sink: &Sink,
+    coverage: &mut Coverage,
+    opening: Opening,
+) -> Decided<()> {
+    let head = journal_head(work, sink)?;
+    // A deleted sink may have delivered the same events to this destination. With the same settings, they must keep
+    // their IDs, and with others, they must not.
+    let key = keys::deleted_sink(&sink.org_id, opening.destination);
+    if coverage.format.is_none()
+        && let Some(DeletedDestination { format, reformatted_through, .. }) =
+            work.rows.record(Space::EventIndex, &key)?
+    {
+        coverage.reformatted_through =
+            if opening.format == Some(format) { reformatted_through } else { head };
+    }
+    if opening.location.is_some() {
+        let unrecorded = || DeliveryPeriods::unrecorded(sink, opening.location);
+        let current = &coverage.periods.get_or_insert_with(unrecorded).current;
+        if current.as_ref().is_some_and(|period| period.location != opening.location) {
+            // A redrive goes to the new location.
+            let letters =
+                query::dead_letters(&work.rows, &sink.org_id, &sink.sink_id, None, usize::MAX)?;
+            retract_erasures(work, sink, coverage, &letters)?;
+        }
+    }
+    let is_reformatted = opening.format.is_some() && opening.format != coverage.format;
+    coverage.open(&sink.filter, opening, head, work.entry.now);
+    if is_reformatted && work.has_version(SINK_ROUTES_FROM)? {
+        let skips = coverage.skips.iter_mut();
+        for skip in skips.filter(|skip| skip.reason == SkipReason::Reformatted) {
+            skip.is_accepted = false;
+        }
+    }
+    Ok(())
 }
 
 /// Deletes the records of the discarded events for which `is_sent` returns `true`.

@@ -24,6 +24,9 @@ pub(super) fn apply(
             if coverage.backfills.len() >= BACKFILLS_MAX {
                 return reject(Message::TooManyBackfills);
             }
+            for withheld in coverage.withheld.iter_mut().flatten() {
+                withheld.is_resending |= scope.covers(withheld);
+            }
             let index = work.entry.index;
             coverage.backfills.push(Backfill { index, scope, resends, position: None, sent: 0 });
             // A repair has to restore what the backfill sends, which precedes the sink's start.
@@ -34,6 +37,11 @@ pub(super) fn apply(
         CoverageChange::Dismiss => {
             coverage.backfills.clear();
             coverage.skips.iter_mut().for_each(|skip| skip.is_accepted = true);
+            for withheld in coverage.withheld.iter_mut().flatten() {
+                withheld.is_accepted = true;
+                withheld.is_resending = false;
+            }
+            coverage.periods.iter_mut().for_each(|periods| periods.dismissed_at = work.entry.now);
         }
         CoverageChange::Repair(is_confirmed) => {
             let Some(pending) = coverage.repair.filter(|one| one.revision == sink.revision) else {
@@ -63,8 +71,9 @@ fn decide_repair(
         repair::start(work, actor, sink, loss)?;
         return Ok(query::coverage(&work.rows, sink)?);
     }
-    let mut coverage = query::coverage(&work.rows, sink)?;
     let after = if let RepairFrom::After(sequence) = from { sequence } else { 0 };
+    coverage::record_loss(work, sink, after)?;
+    let mut coverage = query::coverage(&work.rows, sink)?;
     coverage.skip(SkipReason::Lost, after, cursor.highest(), work.entry.now);
     coverage.repair = None;
     cursor.round = Some(work.entry.index);

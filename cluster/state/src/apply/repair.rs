@@ -41,6 +41,7 @@ pub(super) fn start(
             0
         }
     };
+    coverage::record_loss(work, sink, cursor.acknowledged)?;
     coverage::record_move(work, sink, through, cursor.acknowledged)?;
     cursor.ahead.clear();
     cursor.round = Some(work.entry.index);

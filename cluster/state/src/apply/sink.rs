@@ -168,7 +168,7 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteSink) -> Decid
     let DeleteSink { org_id, sink_id, expected_revision } = command;
     let sink = sink_row::existing(work, org_id, sink_id)?;
     check_revision(*expected_revision, sink.revision)?;
-    coverage::record_deletion(work, org_id, sink_id)?;
+    coverage::record_deletion(work, &sink)?;
     cascade::delete_sink(&mut work.rows, org_id, sink_id)?;
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.sinks = counters.sinks.saturating_sub(1);

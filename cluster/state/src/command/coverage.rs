@@ -4,6 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::Fence;
 use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
+use crate::record::withheld::WithheldContent;
 use crate::record::{BackfillScope, Opening, PendingRepair};
 
 /// An operator's decision about what a sink lacks. Rejected with: `not_found`, `quota_exceeded`.
@@ -123,6 +124,9 @@ pub enum CoverageUpdate {
     /// The destination lost data, and an operator has to confirm the repair.
     #[n(2)]
     Lost(#[n(0)] PendingRepair),
+    /// These events are about to be delivered without their readable content. Requires version 11.
+    #[n(3)]
+    Withheld(#[n(0)] Vec<WithheldContent>),
 }
 
 /// Journals a deletion for each document that a deleted formation had. Has no effect the second time. Rejected with:

@@ -34,10 +34,15 @@ pub(crate) fn proxied_sinks_from() -> Vec<u8> {
     kinds::PROXIED_SINKS_FROM.prefix(&[]).into_bytes()
 }
 
-/// Returns the key in [`crate::Space::EventIndex`] of the `format` and `reformatted_through` of the sink that was last
+/// Returns the key in [`crate::Space::EventIndex`] of what remains of the sinks that were
 /// deleted with this [`crate::record::Coverage::destination`].
 pub fn deleted_sink(org: &OrgId, destination: u32) -> Vec<u8> {
     kinds::DELETED_SINK.prefix(&[org.as_str()]).part(destination).into_bytes()
+}
+
+/// Returns the range of an organization's [`deleted_sink`] rows.
+pub(crate) fn deleted_sink_range(org: &OrgId) -> KeyRange {
+    kinds::DELETED_SINK.prefix(&[org.as_str()]).range()
 }
 
 /// Returns the key in [`crate::Space::EventIndex`] of the time at which a formation was deleted.

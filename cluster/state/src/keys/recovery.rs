@@ -36,3 +36,8 @@ pub(crate) fn unconfirmed_range(org: &OrgId, app: &AppId) -> KeyRange {
 pub(crate) fn erased_document_range(org: &OrgId, app: &AppId) -> KeyRange {
     kinds::ERASED_DOCUMENT.in_formation(org, app).range()
 }
+
+/// Returns the range of an organization's [`erased_document`] rows.
+pub(crate) fn erased_documents_of(org: &OrgId) -> KeyRange {
+    kinds::ERASED_DOCUMENT.prefix(&[org.as_str()]).range()
+}

@@ -4,6 +4,7 @@ use super::{record, scan_records};
 use crate::codec::take_text;
 use crate::ids::{AppId, DocumentKey, OrgId};
 use crate::keys;
+use crate::record::periods::{DeletedDestination, DeletedSink};
 use crate::record::{Coverage, Sink};
 use crate::space::{ReadError, Reader, Space};
 
@@ -37,6 +38,17 @@ pub fn deleted_formations(reader: &dyn Reader, org: &OrgId) -> Result<Vec<AppId>
     scan_records(reader, Space::EventIndex, &range, false, &mut |key, _: u64| {
         let id = key.strip_prefix(range.0.as_slice()).and_then(take_text);
         found.extend(id.map(|(id, _)| AppId::from_trusted(id)));
+        true
+    })?;
+    Ok(found)
+}
+
+/// Returns an organization's sinks that were deleted since cluster version 11.
+pub fn deleted_sinks(reader: &dyn Reader, org: &OrgId) -> Result<Vec<DeletedSink>, ReadError> {
+    let range = keys::deleted_sink_range(org);
+    let mut found = Vec::new();
+    scan_records(reader, Space::EventIndex, &range, false, &mut |_, one: DeletedDestination| {
+        found.extend(one.sinks.into_iter().flatten());
         true
     })?;
     Ok(found)

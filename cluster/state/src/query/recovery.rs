@@ -63,6 +63,21 @@ pub fn erased_after(
     Ok(found)
 }
 
+/// Returns the records of all erasures in an organization.
+pub fn erased_documents(
+    reader: &dyn Reader,
+    org: &OrgId,
+) -> Result<Vec<(AppId, DocumentKey, ErasedDocument)>, ReadError> {
+    let range = keys::recovery::erased_documents_of(org);
+    let mut found = Vec::new();
+    scan_records(reader, Space::Cluster, &range, false, &mut |key, erased: ErasedDocument| {
+        let ids = keys::recovery::erased_document_of(key);
+        found.extend(ids.map(|(_, app, document)| (app, document, erased)));
+        true
+    })?;
+    Ok(found)
+}
+
 /// Returns where the cluster's nodes keep the recovery log, oldest first.
 pub fn recovery_destinations(reader: &dyn Reader) -> Result<Vec<String>, ReadError> {
     Ok(record(reader, Space::Cluster, &OwnedRow::RecoveryDestinations.key(None))?
@@ -85,8 +100,9 @@ pub fn recovery_records(reader: &dyn Reader) -> Result<Vec<RecoveryRecord>, Read
     scan_records(reader, Space::Cluster, &range, false, &mut |key, erased: ErasedDocument| {
         if let Some((org_id, app_id, document)) = keys::recovery::erased_document_of(key) {
             // An operator's choice of a withheld version doesn't carry over, because the backup may have another.
-            let fact =
-                RecoveryFact::Erasure(document, ErasedDocument { is_accepted: false, ..erased });
+            // Nor does the trace, which describes this cluster's journal.
+            let erased = ErasedDocument { is_accepted: false, trace: None, ..erased };
+            let fact = RecoveryFact::Erasure(document, erased);
             records.push(RecoveryRecord {
                 org_id,
                 app_id,

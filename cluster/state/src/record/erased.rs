@@ -26,6 +26,29 @@ pub struct ErasedDocument {
     /// Whether an operator has chosen a withheld version since. Versions that nothing orders are then no longer withheld.
     #[n(4)]
     pub is_accepted: bool,
+    /// Where the latest erasure is in this cluster's journal. Since version 11.
+    #[n(5)]
+    pub trace: Option<ErasureTrace>,
+}
+
+/// The positions in the journal from which each sink's record shows whether an erasure reaches it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ErasureTrace {
+    /// Unix time in ms at which this cluster applied the erasure.
+    #[n(0)]
+    pub at: u64,
+    /// The sequence of the deletion. No event from here on has the erased content.
+    #[n(1)]
+    pub sequence: u64,
+    /// The deletion's document sequence; `None` if none was journaled, because the formation is gone.
+    #[n(2)]
+    pub document_sequence: Option<u64>,
+    /// The sequence of the document's last event before the erasure, if it is known.
+    #[n(3)]
+    pub last_event: Option<u64>,
+    /// If set, that was the key's only event since this Unix time in ms.
+    #[n(4)]
+    pub sole_event_since: Option<u64>,
 }
 
 impl ErasedDocument {

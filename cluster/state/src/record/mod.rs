@@ -36,6 +36,7 @@ mod organization;
 mod past_version;
 mod payload;
 pub(crate) mod pending_deletion;
+pub(crate) mod periods;
 mod policy;
 pub(crate) mod presence;
 mod provider;
@@ -50,6 +51,7 @@ mod sealing;
 mod secret;
 mod sink;
 pub(crate) mod uptime;
+pub(crate) mod withheld;
 
 pub use account::{Account, Offboarded, SessionBasis};
 pub use approval::{APPROVAL_LIFE_MS, APPROVALS_MAX, Approval, GuardedAction};

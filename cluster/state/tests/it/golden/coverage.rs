@@ -41,9 +41,9 @@ fn encoded_types(source: &str) -> Vec<(String, Vec<String>)> {
 fn no_stored_type_or_variant_lacks_golden_bytes() {
     let source = crate_root().join("src");
     let mut files = vec![source.join("outcome.rs"), source.join("hash.rs")];
-    for folder in ["record", "command", "rejection"] {
+    for folder in ["record", "record/coverage", "command", "rejection"] {
         let entries = fs::read_dir(source.join(folder)).unwrap();
-        files.extend(entries.map(|entry| entry.unwrap().path()));
+        files.extend(entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_file()));
     }
     let mut seen = 0;
     for file in files {

@@ -19,8 +19,18 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
         versions,
         last_version: last_version(),
         is_accepted: true,
+        trace: None,
     };
     samples.add("full", &erased);
+    let trace = ErasureTrace {
+        at: 1,
+        sequence: 2,
+        document_sequence: Some(3),
+        last_event: Some(4),
+        sole_event_since: Some(5),
+    };
+    samples.add("full", &trace);
+    samples.add("trace", &ErasedDocument { trace: Some(trace), ..erased.clone() });
     let terms = ErasureTerms { allows_unknown: true, last_version: last_version() };
     samples.add("full", &terms);
     let mut erase = ChangeDocument::new(formation(), doc("notes:1"), DocumentAction::Erase);

@@ -1,6 +1,10 @@
 //! Golden bytes of the records and commands about what sinks lack.
 
+use peat_gateway_state::codec::encode;
 use peat_gateway_state::command::*;
+use peat_gateway_state::internal::{
+    DeletedDestination, DeletedSink, DeliveryPeriod, DeliveryPeriods, SinkLocation, WithheldContent,
+};
 use peat_gateway_state::record::*;
 
 use super::{Samples, filter};
@@ -17,6 +21,7 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
         Lost,
         Discarded,
         Unrecorded,
+        Withheld,
     ]);
     let mut scope = BackfillScope::default();
     scope.app_id = Some(app("alpha"));
@@ -48,6 +53,7 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     coverage.repair = Some(pending.clone());
     coverage.reformatted_through = 6;
     samples.add("full", &coverage);
+    add_periods(samples, coverage, opening);
 
     samples.add_variants(&[
         CoverageChange::Backfill { scope, resends: true },
@@ -75,4 +81,45 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
         Extension::SendDeletions(deletions),
         Extension::ReportCoverage(report),
     ]);
+}
+
+fn add_periods(samples: &mut Samples, mut coverage: Coverage, mut opening: Opening) {
+    let location = SinkLocation { fingerprint: 1, removes_content: true };
+    samples.add("full", &location);
+    opening.location = Some(location);
+    opening.acknowledged = Some(2);
+    samples.add("location", &opening);
+    let period = DeliveryPeriod {
+        location: Some(location),
+        filter: filter(),
+        after: 1,
+        through: 2,
+        first_head: 3,
+        last_head: 4,
+        is_backfilled: true,
+    };
+    samples.add("full", &period);
+    let periods = DeliveryPeriods {
+        former: vec![period.clone()],
+        current: Some(period.clone()),
+        dismissed_at: 5,
+    };
+    samples.add("full", &periods);
+    let mut withheld = WithheldContent::new(app("alpha"), doc("c:1"), 1, Some("no key".into()));
+    withheld.last = 2;
+    withheld.is_accepted = true;
+    samples.add("full", &withheld);
+    samples.add_variants(&[CoverageUpdate::Withheld(vec![withheld.clone()])]);
+    coverage.periods = Some(periods);
+    coverage.withheld = Some(vec![withheld]);
+    samples.add("periods", &coverage);
+
+    let sink =
+        DeletedSink { sink_id: sink_id("S1"), name: Some("db".into()), created_at: 1, period };
+    samples.add("full", &sink);
+    let mut deleted = DeletedDestination { format: 1, reformatted_through: 2, sinks: None };
+    // Before version 11, the row was a pair.
+    assert_eq!(encode(&deleted), encode(&(1_u32, 2_u64)));
+    deleted.sinks = Some(vec![sink]);
+    samples.add("full", &deleted);
 }

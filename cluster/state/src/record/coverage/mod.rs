@@ -10,6 +10,8 @@
 
 use minicbor::{Decode, Encode};
 
+use super::periods::{DeliveryPeriods, SinkLocation};
+use super::withheld::WithheldContent;
 use super::{Cursor, Document, EventKind, SinkFilter};
 use crate::ids::{AppId, DocumentKey};
 
@@ -48,6 +50,12 @@ pub struct Coverage {
     /// A repair that waits for an operator's decision.
     #[n(7)]
     pub repair: Option<PendingRepair>,
+    /// Where the sink has delivered, and with which filters. Since version 11.
+    #[n(8)]
+    pub periods: Option<DeliveryPeriods>,
+    /// The events that were delivered without their readable content, oldest first. Since version 11.
+    #[n(9)]
+    pub withheld: Option<Vec<WithheldContent>>,
 }
 
 /// A range of the journal that a sink's destination lacks.
@@ -106,6 +114,9 @@ pub enum SkipReason {
     /// They precede the records, or their skips were merged.
     #[n(7)]
     Unrecorded,
+    /// The sink withheld their content, or couldn't decrypt it. [`Coverage::withheld`] lists them.
+    #[n(8)]
+    Withheld,
 }
 
 impl SkipReason {
@@ -120,6 +131,7 @@ impl SkipReason {
             Self::Lost => "lost",
             Self::Discarded => "discarded",
             Self::Unrecorded => "unrecorded",
+            Self::Withheld => "withheld",
         }
     }
 }
@@ -145,6 +157,12 @@ impl BackfillScope {
         self.app_id.as_ref().is_none_or(|only| only == app)
             && self.collection.as_ref().is_none_or(|only| only == key.collection())
             && self.document.as_ref().is_none_or(|only| only == key)
+    }
+
+    /// Whether the scope certainly includes every document of an entry.
+    pub(crate) fn covers(&self, entry: &WithheldContent) -> bool {
+        *self == Self::default()
+            || (entry.is_exact() && self.contains(&entry.app_id, &entry.document))
     }
 }
 
@@ -230,6 +248,12 @@ pub struct Opening {
     /// The highest sequence that was acknowledged under earlier settings.
     #[n(3)]
     pub through: u64,
+    /// Where the events go. Since version 11.
+    #[n(4)]
+    pub location: Option<SinkLocation>,
+    /// The sequence up to which every event was acknowledged under earlier settings. Set together with `location`.
+    #[n(5)]
+    pub acknowledged: Option<u64>,
 }
 
 impl Skip {
@@ -320,6 +344,7 @@ impl Coverage {
     /// Records that delivery starts again after a sequence, with the current settings.
     pub(crate) fn rewind(&mut self, after: u64) {
         self.filter_after = self.filter_after.min(after);
+        self.withheld.iter_mut().for_each(|all| all.retain(|one| one.first <= after));
         self.skips.retain_mut(|skip| {
             skip.through = skip.through.min(after);
             skip.after < skip.through
@@ -328,7 +353,13 @@ impl Coverage {
 
     /// Records what a change of settings leaves undelivered. `head` is the journal's last sequence.
     pub fn open(&mut self, filter: &SinkFilter, opening: Opening, head: u64, at: u64) {
-        let Opening { destination, is_move_harmless, format, through } = opening;
+        let Opening { destination, is_move_harmless, format, through, location, acknowledged } =
+            opening;
+        if let Some(periods) = &mut self.periods
+            && location.is_some_and(|location| !periods.is_open_with(location, filter))
+        {
+            periods.begin(location, filter.clone(), acknowledged.unwrap_or(0), through, head);
+        }
         if *filter != self.filter {
             let old = std::mem::replace(&mut self.filter, filter.clone());
             let after = std::mem::replace(&mut self.filter_after, through);
@@ -344,6 +375,8 @@ impl Coverage {
             && self.format.replace(format).is_some_and(|old| old != format)
         {
             self.reformatted_through = head;
+            // The skip below includes those documents, and the new settings may be able to read them.
+            self.withheld = None;
             self.skips.retain(|skip| skip.reason != SkipReason::Reformatted);
             self.skip(SkipReason::Reformatted, 0, through, at);
         }
@@ -367,6 +400,13 @@ impl Coverage {
         }
         if *scope == BackfillScope::default() {
             self.skips.clear();
+            let current = self.periods.iter_mut().flat_map(|periods| &mut periods.current);
+            current.for_each(|period| period.is_backfilled = true);
+        }
+        let is_resent = |one: &WithheldContent| one.is_resending && self.backfills.is_empty();
+        if let Some(withheld) = self.withheld.as_mut().filter(|all| all.iter().any(is_resent)) {
+            withheld.retain(|one| !is_resent(one));
+            self.filter_after = 0;
         }
         for Skip { filled, .. } in &mut self.skips {
             filled.retain(|earlier| earlier != scope);
@@ -377,115 +417,4 @@ impl Coverage {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use super::*;
-
-    /// A sink that is always up to date, and what its destination really has.
-    #[derive(Default)]
-    struct Model {
-        coverage: Coverage,
-        filter: SinkFilter,
-        destination: u32,
-        head: u64,
-        latest: BTreeMap<DocumentKey, u64>,
-        received: BTreeMap<DocumentKey, u64>,
-    }
-
-    impl Model {
-        fn passes(&self, key: &DocumentKey) -> bool {
-            self.filter.matches(&app(), key, EventKind::Change)
-        }
-
-        fn skip_of(&self, key: &DocumentKey) -> Option<&Skip> {
-            let head = Document { sequence: Some(self.latest[key]), ..Document::default() };
-            self.coverage.skip_of(&app(), key, &head)
-        }
-
-        fn write(&mut self, key: DocumentKey, is_delivered: bool) {
-            self.head += 1;
-            if is_delivered && self.passes(&key) {
-                self.received.insert(key.clone(), self.head);
-            }
-            self.latest.insert(key, self.head);
-        }
-
-        fn open(&mut self) {
-            let opening =
-                Opening { destination: self.destination, through: self.head, ..Opening::default() };
-            self.coverage.open(&self.filter, opening, self.head, 0);
-        }
-
-        fn send(&mut self, is_selected: impl Fn(&Self, &DocumentKey, u64) -> bool) {
-            let selected = self
-                .latest
-                .iter()
-                .filter(|(key, at)| self.passes(key) && is_selected(self, key, **at));
-            let selected: Vec<_> = selected.map(|(key, at)| (key.clone(), *at)).collect();
-            self.received.extend(selected);
-        }
-    }
-
-    fn app() -> AppId {
-        AppId::from_trusted("field")
-    }
-
-    #[test]
-    fn a_document_that_the_destination_lacks_always_has_a_skip() {
-        for seed in 0..500 {
-            let mut random = fastrand::Rng::with_seed(seed);
-            let mut model = Model::default();
-            model.open();
-            for step in 0..120 {
-                let collection = format!("c{}", random.u8(..3));
-                let key = DocumentKey::from_trusted(format!("{collection}:{}", random.u8(..4)));
-                match random.u8(..12) {
-                    0 | 1 => {
-                        model.filter.collections =
-                            (0..3).filter(|_| random.bool()).map(|at| format!("c{at}")).collect();
-                        model.open();
-                    }
-                    2 => {
-                        model.destination += 1;
-                        model.received = BTreeMap::new();
-                        model.open();
-                    }
-                    3 => {
-                        model.write(key, false);
-                        model.coverage.skip(SkipReason::Seek, model.head - 1, model.head, 0);
-                    }
-                    4 => {
-                        let after = random.u64(..=model.head);
-                        model.coverage.rewind(after);
-                        model.send(|_, _, sequence| sequence > after);
-                    }
-                    5 => {
-                        let collection = random.bool().then_some(collection);
-                        let document = random.bool().then_some(key);
-                        let scope = BackfillScope { app_id: None, collection, document };
-                        model.send(|model, key, _| {
-                            scope.contains(&app(), key) && model.skip_of(key).is_some()
-                        });
-                        model.coverage.fill(&scope);
-                        let mut filled =
-                            model.latest.keys().filter(|key| scope.contains(&app(), key));
-                        assert!(
-                            filled.all(|key| model.skip_of(key).is_none()),
-                            "seed {seed}, step {step}"
-                        );
-                    }
-                    _ => model.write(key, true),
-                }
-                for (key, sequence) in model.latest.iter().filter(|(key, _)| model.passes(key)) {
-                    let is_missing = model.received.get(key) != Some(sequence);
-                    assert!(
-                        !is_missing || model.skip_of(key).is_some(),
-                        "seed {seed}, step {step}: {key} {:?}",
-                        model.coverage
-                    );
-                }
-            }
-        }
-    }
-}
+mod tests;
