@@ -43,6 +43,8 @@ struct PendingReport {
     warnings: Option<Vec<String>>,
     /// The warnings that follow from the sink's settings.
     own_warnings: Vec<String>,
+    /// Whether those are yet to be counted. A report would meanwhile clear the stored ones.
+    awaits_own_warnings: bool,
 }
 
 impl AttemptLog {
@@ -103,9 +105,15 @@ impl AttemptLog {
         }
     }
 
+    /// Keeps the stored warnings until [`AttemptLog::set_own_warnings`] is called.
+    pub(crate) fn await_own_warnings(&self) {
+        self.pending().awaits_own_warnings = true;
+    }
+
     /// Records the warnings that follow from the sink's settings.
     pub(crate) fn set_own_warnings(&self, warnings: Vec<String>) {
-        if self.pending().own_warnings != warnings {
+        let is_first = std::mem::take(&mut self.pending().awaits_own_warnings);
+        if is_first || self.pending().own_warnings != warnings {
             self.update_pending(|pending| pending.own_warnings = warnings);
         }
     }
@@ -185,6 +193,9 @@ impl AttemptLog {
 
     /// Reports the warnings if they differ from the stored ones.
     async fn report_warnings<J: Journal>(&self, journal: &J) -> Result<(), WorkError> {
+        if self.pending().awaits_own_warnings {
+            return Ok(());
+        }
         let Some(mut warnings) = self.pending().warnings.clone() else { return Ok(()) };
         warnings.splice(..0, self.pending().own_warnings.clone());
         let org = &self.sink.org_id;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use peat_gateway_state::query::JournaledEvent;
-use peat_gateway_state::record::{JournalEvent, Sink};
+use peat_gateway_state::record::Sink;
 use tokio::sync::oneshot;
 
 use super::render::Renderer;
@@ -31,12 +31,14 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    pub(crate) fn wants(&self, event: &JournalEvent) -> bool {
+    pub(crate) fn wants(&self, stored: &JournaledEvent) -> bool {
+        let event = &stored.event;
         let filter = &self.sink.filter;
         if event.is_presence() {
             self.renderer.has_presence && filter.has_formation(&event.app_id)
         } else {
             filter.matches(&event.app_id, &event.document, event.kind)
+                || self.renderer.erasures.contains(&stored.sequence)
         }
     }
 

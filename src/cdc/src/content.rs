@@ -15,6 +15,7 @@ use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::Sink;
 use peat_gateway_state::{ReadError, Reader};
 
+use super::erasures::{Erased, due_erasures};
 use super::journal::{READ_BYTES_MAX, READ_EVENTS_MAX};
 use super::snapshot;
 pub use super::snapshot::state;
@@ -29,13 +30,15 @@ pub(crate) struct Contents {
     /// The journal's last sequence in the view, after which the sink resumes.
     pub(crate) through: u64,
     listed: BTreeMap<u64, (AppId, DocumentKey)>,
+    /// The erasures that the sink has to send, even if their documents have changed or are gone. Read with `listed`.
+    erasures: BTreeMap<u64, Erased>,
 }
 
 impl Contents {
     /// Starts reading from a view. Old rows can't be deleted until the value is dropped.
     pub(crate) fn new(view: Box<dyn Reader + Send>, sink: Sink) -> Result<Self, ReadError> {
         let through = query::journal_bounds(view.as_ref(), &sink.org_id)?.last;
-        Ok(Self { view, sink, through, listed: BTreeMap::new() })
+        Ok(Self { view, sink, through, listed: BTreeMap::new(), erasures: BTreeMap::new() })
     }
 
     /// Returns the sink's next documents after sequence `after`, and the last sequence that the read covered.
@@ -45,12 +48,23 @@ impl Contents {
         self.listed = self.listed.split_off(&(after + 1));
         if self.listed.is_empty() {
             self.listed = query::documents_changed_after(view, org_id, after, SCAN_DOCUMENTS_MAX)?;
+            let is_partial = self.listed.len() >= SCAN_DOCUMENTS_MAX;
+            let last = self.listed.keys().next_back().filter(|_| is_partial).copied();
+            self.erasures = due_erasures(view, &self.sink)?;
+            self.erasures.retain(|at, _| after < *at && *at <= last.unwrap_or(self.through));
+            for (sequence, Erased { app, key, .. }) in &self.erasures {
+                self.listed.insert(*sequence, (app.clone(), key.clone()));
+            }
         }
         let mut events = Vec::new();
         let mut bytes = 0;
         let mut covered = self.through;
         for (sequence, (app, key)) in self.listed.iter().take(READ_EVENTS_MAX) {
             covered = *sequence;
+            if let Some(erased) = self.erasures.get(sequence) {
+                events.push(snapshot::erasure(view, org_id, app, key, &erased.trace)?);
+                continue;
+            }
             let is_wanted = query::document(view, org_id, app, key)?.is_some_and(|head| {
                 let was_never_seen = head.deleted && head.last_modified < *created_at;
                 filter.matches(app, key, snapshot::kind(&head)) && !was_never_seen

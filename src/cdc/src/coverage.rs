@@ -2,6 +2,7 @@
 
 use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::ids::{AppId, DocumentKey};
+use peat_gateway_state::internal::{DeliveryPeriods, SinkLocation, WithheldContent};
 use peat_gateway_state::record::{
     Backfill, Coverage, Cursor, Document, Opening, Payload, Sink, SkipReason,
 };
@@ -18,7 +19,8 @@ use super::snapshot;
 pub struct Gap {
     /// Why it was skipped.
     pub reason: SkipReason,
-    /// Whether it lacks the latest event. Otherwise, it may lack earlier patches.
+    /// Whether it lacks the latest event. Otherwise, it may lack earlier patches or, if content was withheld, the record
+    /// has only a range that includes the event.
     pub is_latest: bool,
 }
 
@@ -31,7 +33,10 @@ pub fn current(view: &dyn Reader, sink: &Sink) -> Result<Coverage, ReadError> {
     let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
     if let Ok(settings) = Settings::read(&sink.sink_type) {
         let changed_at = sink.changed.as_ref().map_or(0, |changed| changed.at);
-        coverage.open(&sink.filter, settings.opening(&cursor), 0, changed_at);
+        let opening = settings.located_opening(sink, &cursor);
+        coverage.periods.get_or_insert_with(|| DeliveryPeriods::unrecorded(sink, opening.location));
+        let head = query::journal_bounds(view, &sink.org_id)?.last;
+        coverage.open(&sink.filter, opening, head, changed_at);
     }
     Ok(coverage)
 }
@@ -62,7 +67,19 @@ pub fn gap(
     // This parses the sink's settings, so it comes last.
     let is_superseded = || SinkType::read(&sink.sink_type).is_ok_and(|own| own.writes_documents());
     let gap = |is_latest| move |reason| Gap { reason, is_latest };
-    Ok(latest.map(gap(true)).or_else(|| earlier().filter(|_| !is_superseded()).map(gap(false))))
+    Ok(latest
+        .map(gap(true))
+        .or_else(|| withheld_gap(coverage, head))
+        .or_else(|| earlier().filter(|_| !is_superseded()).map(gap(false))))
+}
+
+fn withheld_gap(coverage: &Coverage, head: &Document) -> Option<Gap> {
+    let sequence = head.sequence.unwrap_or(0);
+    let entries = coverage.withheld.iter().flatten();
+    let including =
+        entries.filter(|one| !head.deleted && (one.first..=one.last).contains(&sequence));
+    let is_latest = including.map(WithheldContent::is_exact).max()?;
+    Some(Gap { reason: SkipReason::Withheld, is_latest })
 }
 
 impl Gap {
@@ -83,6 +100,7 @@ pub fn describe(reason: SkipReason) -> &'static str {
         SkipReason::Reformatted => "the sink's payload, redaction or decoding has changed since",
         SkipReason::Lost => "the destination lost data, and its repair was declined",
         SkipReason::Discarded => "the change's dead letter was discarded",
+        SkipReason::Withheld => "the sink withheld encoded content, or couldn't decrypt it",
         _ => "the change is older than the sink's records",
     }
 }
@@ -96,6 +114,21 @@ impl Settings {
         let mut opening = Opening::default();
         opening.destination = fingerprint(self.place().as_bytes());
         opening.through = cursor.highest();
+        opening
+    }
+
+    /// Like [`Settings::opening`], with the fields of cluster version 11.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn located_opening(&self, sink: &Sink, cursor: &Cursor) -> Opening {
+        let payload = sink.payload.unwrap_or_default();
+        let mut opening = self.opening(cursor);
+        opening.location = Some(SinkLocation {
+            fingerprint: fingerprint(self.location(payload).as_bytes()),
+            removes_content: self.removes_content(payload),
+        });
+        opening.acknowledged = Some(cursor.acknowledged);
         opening
     }
 }

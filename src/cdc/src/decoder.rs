@@ -4,12 +4,14 @@
 //! redaction see the plaintext. This is also where a sink notices that it must withhold content that stays encoded.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use peat_gateway_mesh::decode::{self, ApplicationKey, DecryptError};
 use peat_gateway_mesh::value_wrapper;
-use peat_gateway_state::ids::{AppId, DocumentKey};
+use peat_gateway_state::ids::AppId;
+use peat_gateway_state::internal::WithheldContent;
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{Decoding, EventKind, JournalEvent, Splice};
 
@@ -23,10 +25,14 @@ pub(crate) struct Decoder {
     keys: BTreeMap<AppId, ApplicationKey>,
     /// A digest of the settings and the keys.
     pub(crate) fingerprint: [u8; 32],
-    /// For each formation, the first document that couldn't be decrypted. A new key starts a new decoder.
-    failures: Mutex<BTreeMap<AppId, (DocumentKey, DecryptError)>>,
-    /// The first document of which the redaction withheld encoded content.
-    withheld: OnceLock<(AppId, DocumentKey)>,
+    withheld: Mutex<Vec<WithheldContent>>,
+}
+
+/// Why a destination doesn't get the readable content of a document.
+#[derive(Default)]
+struct Omission {
+    decryption_error: Cell<Option<DecryptError>>,
+    is_withheld: Cell<bool>,
 }
 
 impl Decoder {
@@ -35,7 +41,7 @@ impl Decoder {
         keys: BTreeMap<AppId, ApplicationKey>,
         fingerprint: [u8; 32],
     ) -> Self {
-        Self { decoding, keys, fingerprint, failures: Mutex::default(), withheld: OnceLock::new() }
+        Self { decoding, keys, fingerprint, withheld: Mutex::default() }
     }
 
     pub(crate) fn is_on(&self) -> bool {
@@ -46,22 +52,18 @@ impl Decoder {
         self.decoding.decrypt
     }
 
-    /// Returns a warning for each formation whose values couldn't be decrypted, and one if content was withheld.
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
-        let warning = |(app, (document, error)): (&AppId, &(DocumentKey, DecryptError))| {
-            format!(
-                "failed to decrypt {document} of {app}, which was delivered encrypted or withheld: {error}; set the key with \
-                 `formation application-key set`, then run `sink backfill`"
-            )
-        };
-        let withheld = self.withheld.get().map(|(app, document)| {
-            format!(
-                "withheld encoded content of {document} of {app}, which may contain a redacted field; choose a `sink \
-                 decode` that matches the redaction's paths, then run `sink backfill`"
-            )
-        });
-        failures.iter().map(warning).chain(withheld).collect()
+    /// Returns the events that were rendered without their readable content, and aren't recorded yet.
+    pub(crate) fn withheld(&self) -> Vec<WithheldContent> {
+        self.lock_withheld().clone()
+    }
+
+    /// Forgets the entries that the sink's coverage now has.
+    pub(crate) fn forget_withheld(&self, recorded: &[WithheldContent]) {
+        self.lock_withheld().retain(|entry| !recorded.contains(entry));
+    }
+
+    fn lock_withheld(&self) -> MutexGuard<'_, Vec<WithheldContent>> {
+        self.withheld.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns an event with decoded content. A change becomes one patch that replaces the whole document, as it also
@@ -80,13 +82,19 @@ impl Decoder {
             .images
             .as_ref()
             .and_then(|images| images.before.as_ref()?.apply(stored_after(original)));
-        let new_before =
-            before.as_deref().and_then(|content| self.content(original, content, redactor));
-        let new_after = self.content(original, stored_after(original), redactor);
+        // An unreadable `before` leaves nothing wrong in the destination.
+        let new_before = before
+            .as_deref()
+            .and_then(|content| self.content(original, content, redactor, &Omission::default()));
+        let omission = Omission::default();
+        let new_after = self.content(original, stored_after(original), redactor, &omission);
         let summary = original.provenance.as_ref().and_then(|from| from.versions.as_ref());
         let new_summary = summary.and_then(|text| {
-            versions::rewritten(text, |content| self.content(original, content, redactor))
+            versions::rewritten(text, |content| {
+                self.content(original, content, redactor, &omission)
+            })
         });
+        self.record_omission(stored, &omission);
         if new_before.is_none() && new_after.is_none() && new_summary.is_none() {
             return Cow::Borrowed(stored);
         }
@@ -121,18 +129,27 @@ impl Decoder {
         Cow::Owned(decoded)
     }
 
+    fn record_omission(&self, stored: &JournaledEvent, omission: &Omission) {
+        let error = omission.decryption_error.get().map(|error| error.to_string());
+        if error.is_some() || omission.is_withheld.get() {
+            let JournalEvent { app_id, document, .. } = &stored.event;
+            WithheldContent::new(app_id.clone(), document.clone(), stored.sequence, error)
+                .add_to(&mut self.lock_withheld());
+        }
+    }
+
     /// Returns a document's decoded content; `None` if it stays as it is.
     fn content(
         &self,
         event: &JournalEvent,
         content: &[u8],
         redactor: Option<&Redactor>,
+        omission: &Omission,
     ) -> Option<String> {
         let decrypted =
             self.decoding.decrypt.then(|| decode::decrypt(content, self.keys.get(&event.app_id)));
         let plaintext = decrypted.unwrap_or(Ok(None)).unwrap_or_else(|error| {
-            let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
-            failures.entry(event.app_id.clone()).or_insert_with(|| (event.document.clone(), error));
+            omission.decryption_error.set(Some(error));
             None
         });
         let content = plaintext.as_ref().map_or(content, String::as_bytes);
@@ -150,7 +167,7 @@ impl Decoder {
             // The plaintext may be a wrapper itself.
             return record.or_else(|| plaintext.map(|text| unwrapped.unwrap_or(text)));
         };
-        self.withheld.get_or_init(|| (event.app_id.clone(), event.document.clone()));
+        omission.is_withheld.set(true);
         Some(replaced)
     }
 }

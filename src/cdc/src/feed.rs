@@ -19,8 +19,9 @@ use super::backfill::Backfills;
 use super::batch::{Batch, Source};
 use super::committer::COMMIT_INTERVAL;
 use super::content::Contents;
-use super::journal::{BlockingReadError, Journal, READ_BYTES_MAX, read_blocking};
+use super::journal::{BlockingReadError, Journal, READ_BYTES_MAX, WorkError, read_blocking};
 use super::replay::Replay;
+use super::withheld;
 
 /// Number of batches to read ahead of the worker before reading pauses.
 pub(crate) const BATCHES_AHEAD: usize = 1;
@@ -80,7 +81,8 @@ pub(crate) async fn run<J: Journal>(
     let mut meter = Meter { memory: journal.memory(), has_large_events: None };
     loop {
         if let Some(contents) = contents.take() {
-            let Some(through) = catch_up(&source, contents, after, &batches, &mut meter).await
+            let Some(through) =
+                catch_up(&*journal, &source, contents, after, &batches, &mut meter).await
             else {
                 return;
             };
@@ -98,7 +100,9 @@ pub(crate) async fn run<J: Journal>(
         let seen = changes.borrow_and_update().journal;
         backfills.advance(&journal, &source).await;
         let end = backfills.due_at().unwrap_or(u64::MAX);
-        match read(&journal, &source, after, end, &mut replay).await {
+        let result = read(&journal, &source, after, end, &mut replay).await;
+        record_withheld(&*journal, &source).await;
+        match result {
             Ok(Some(batch)) if batch.through == after && !batch.lacks_images => {}
             Ok(Some(batch)) => {
                 after = batch.through;
@@ -167,7 +171,8 @@ async fn switch_to_contents<J: Journal>(journal: &J, sink: &Sink, after: u64) ->
 
 /// Sends all documents changed after sequence `after`. Returns the sequence after which to resume reading the
 /// journal, or `None` if the feed must stop.
-async fn catch_up(
+async fn catch_up<J: Journal>(
+    journal: &J,
     source: &Arc<Source>,
     mut contents: Contents,
     mut after: u64,
@@ -187,6 +192,7 @@ async fn catch_up(
         .ok()?;
         match batch {
             Ok(batch) => {
+                record_withheld(journal, source).await;
                 after = batch.through;
                 slot.send(meter.charge(batch));
             }
@@ -198,6 +204,17 @@ async fn catch_up(
         }
     }
     Some(after)
+}
+
+/// Returns once the sink's coverage has every event that was rendered without its content.
+async fn record_withheld<J: Journal>(journal: &J, source: &Source) {
+    while let Err(error) = withheld::record(journal, &source.sink, &source.renderer.decoder).await {
+        // Any other error means that the sink or the leader has changed, which stops this feed.
+        if matches!(error, WorkError::Retryable(_)) {
+            tracing::warn!(sink = %source.sink.sink_id, %error, "failed to record withheld content; retrying");
+        }
+        tokio::time::sleep(RECHECK_INTERVAL).await;
+    }
 }
 
 /// Encodes the result of [`Contents::read`].
@@ -240,7 +257,7 @@ async fn read<J: Journal>(
             return Ok((Some(unchanged), kept));
         }
         let mut wanted =
-            events.iter().map(|stored| &stored.event).filter(|event| source.wants(event));
+            events.iter().filter(|stored| source.wants(stored)).map(|stored| &stored.event);
         let mut replay = match kept {
             Some(kept) if events.iter().any(|stored| stored.event.images.is_none()) => Some(kept),
             _ if wanted.any(|event| source.renderer.lacks_images(event)) => {
@@ -278,7 +295,7 @@ pub(crate) fn batch(
     for mut stored in events {
         let sequence = stored.sequence;
         let rebuilt = replay.as_mut().and_then(|replay| replay.advance(&stored.event));
-        if !source.wants(&stored.event) {
+        if !source.wants(&stored) {
             continue;
         }
         if let Some(images) = rebuilt {

@@ -31,6 +31,7 @@
 //! * `worker`: the delivery loop of one sink, built on `lanes`, `batch_size`, `circuit_breaker`, `throttle`, `retry`
 //!   and `progress`.
 //! * `coverage`: what a sink lacks. `backfill` reads those documents for the feed.
+//! * `erasures`: whether an erasure reaches a sink's destinations. `withheld` records content that a sink couldn't deliver.
 //! * `dead_letters`, `dead_letter_sync`: dead letters, and their synchronization with the cluster.
 //! * `attempt_log`: a sink's recent attempts, replicated so that any node can report them.
 //! * `committer`, `trimmer`: commit cursors and trim the journal in the replicated state.
@@ -52,6 +53,7 @@ mod dead_letter_sync;
 mod dead_letters;
 mod decoder;
 mod encoder;
+mod erasures;
 mod feed;
 mod gate;
 pub mod internal;
@@ -78,6 +80,7 @@ pub mod unwrap;
 mod verify;
 pub mod versions;
 mod warnings;
+mod withheld;
 mod worker;
 
 #[cfg(test)]

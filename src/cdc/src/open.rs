@@ -7,12 +7,14 @@ use peat_gateway_api_types::SinkOptions;
 use peat_gateway_crypto::internal::sha256;
 use peat_gateway_mesh::decode::ApplicationKey;
 use peat_gateway_state::command::CoverageUpdate;
+use peat_gateway_state::internal::DELIVERY_PERIODS_FROM;
 use peat_gateway_state::record::{Cursor, Sink};
 use peat_gateway_state::{ReadError, query};
 use thiserror::Error;
 
 use super::decoder::Decoder;
-use super::journal::{CredentialsError, Journal, WorkError};
+use super::erasures::due_erasures;
+use super::journal::{BlockingReadError, CredentialsError, Journal, WorkError, read_blocking};
 use super::render::Renderer;
 use super::sinks::credentials::{DecodeError, SinkCredentials};
 use super::sinks::{Destination, Invalid, NodeSettings, OpenContext, Settings};
@@ -32,6 +34,9 @@ pub(crate) enum OpenError {
     /// The replicated state could not be read.
     #[error(transparent)]
     Read(#[from] ReadError),
+    /// The erasures could not be read.
+    #[error(transparent)]
+    Erasures(#[from] BlockingReadError),
     /// The credentials could not be decrypted.
     #[error(transparent)]
     Credentials(#[from] CredentialsError),
@@ -83,15 +88,28 @@ async fn open<J: Journal>(
     let format = coverage::format_fingerprint(sink, &settings, &credentials, decoder.fingerprint);
     let mut renderer = Renderer::new(sink, &credentials, decoder)?;
     if let Some(mut recorded) = journal.coverage(sink)? {
-        let mut opening = settings.opening(cursor);
+        let has_periods = journal.version() >= DELIVERY_PERIODS_FROM;
+        let mut opening = if has_periods {
+            settings.located_opening(sink, cursor)
+        } else {
+            settings.opening(cursor)
+        };
         opening.format = Some(format);
         let is_recorded = (recorded.destination, recorded.format, &recorded.filter)
             == (Some(opening.destination), opening.format, &sink.filter);
-        if is_for_worker && !is_recorded {
+        let has_period = opening.location.is_none_or(|location| {
+            recorded.periods.as_ref().is_some_and(|all| all.is_open_with(location, &sink.filter))
+        });
+        if is_for_worker && !(is_recorded && has_period) {
             journal.report_coverage(sink, CoverageUpdate::Opened(opening)).await?;
             recorded = journal.coverage(sink)?.unwrap_or(recorded);
         }
         renderer.reformatted_through = recorded.reformatted_through;
+        if is_for_worker && has_periods {
+            let sink = sink.clone();
+            let due = read_blocking(journal, move |journal| due_erasures(&*journal.view(), &sink));
+            renderer.erasures = due.await?.into_keys().collect();
+        }
     }
     renderer.predates_reasons =
         settings.options == SinkOptions::default() && journal.predates_version_9(sink)?;

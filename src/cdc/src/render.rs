@@ -2,6 +2,7 @@
 //! redaction.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use peat_gateway_mesh::value_wrapper;
@@ -30,6 +31,8 @@ pub(crate) struct Renderer {
     pub(crate) predates_reasons: bool,
     /// Events up to this sequence may have been delivered with other settings, so their IDs depend on their bytes.
     pub(crate) reformatted_through: u64,
+    /// The sequences of the deletions that the sink sends whatever its filter. A later erasure restarts the worker.
+    pub(crate) erasures: BTreeSet<u64>,
     pub(crate) decoder: Decoder,
 }
 
@@ -57,6 +60,7 @@ impl Renderer {
             has_presence: options.presence,
             predates_reasons: false,
             reformatted_through: 0,
+            erasures: BTreeSet::new(),
             decoder,
         })
     }

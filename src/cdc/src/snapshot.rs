@@ -3,6 +3,7 @@
 use peat_gateway_crypto::internal::sha256;
 use peat_gateway_materialized::State;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
+use peat_gateway_state::internal::ErasureTrace;
 use peat_gateway_state::query::{self, DocumentContent, JournaledEvent};
 use peat_gateway_state::record::{
     DeletionReason, Document, EventKind, JournalEvent, Provenance, event_id,
@@ -62,6 +63,38 @@ pub fn document(
     let sequence = head.sequence.unwrap_or(0);
     event.bind_id(sequence, query::bound_ids_from(view)?);
     Ok(Some(JournaledEvent { sequence, event }))
+}
+
+/// Returns the deletion of an erasure, even if the document has been written again or its formation is gone.
+pub(crate) fn erasure(
+    view: &dyn Reader,
+    org: &OrgId,
+    app: &AppId,
+    key: &DocumentKey,
+    trace: &ErasureTrace,
+) -> Result<JournaledEvent, ReadError> {
+    let sequence = trace.sequence;
+    if let Some(current) = document(view, org, app, key)?.filter(|one| one.sequence == sequence) {
+        return Ok(current);
+    }
+    let actor = DeletionReason::Erased.actor();
+    let change_hash = Hash32(sha256::digest_parts([actor.as_bytes(), &sequence.to_be_bytes()]));
+    let mut event = JournalEvent {
+        event_id: event_id(org, app, key, EventKind::Tombstone, &change_hash),
+        app_id: app.clone(),
+        document: key.clone(),
+        kind: EventKind::Tombstone,
+        change_hash,
+        document_sequence: trace.document_sequence.unwrap_or(0),
+        observed_at: trace.at,
+        actor,
+        patches: b"[]".to_vec(),
+        provenance: Some(Provenance::default()),
+        wrapping: None,
+        images: None,
+    };
+    event.bind_id(sequence, query::bound_ids_from(view)?);
+    Ok(JournaledEvent { sequence, event })
 }
 
 /// Builds a document's current state from its base or checkpoint and the changes after that.

@@ -248,6 +248,7 @@ async fn serve<J: Journal>(
     let failure =
         journal.cursor(&sink.org_id, &sink.sink_id).ok().and_then(|cursor| cursor.trouble);
     let attempt_log = Arc::new(AttemptLog::new(sink.clone(), failure));
+    attempt_log.await_own_warnings();
     let delivering = async {
         let context = stop
             .run_until_cancelled(prepare_with_retries(

@@ -13,9 +13,9 @@ use peat_gateway_state::{ReadError, Reader, query};
 use tokio::time::{Instant, sleep_until};
 
 use super::attempt_log::AttemptLog;
-use super::coverage;
 use super::journal::{Journal, read_blocking};
 use super::sinks::shared_folder::shared_folder_warning;
+use super::{coverage, erasures, withheld};
 
 /// The number of documents at which counting stops.
 const COUNTED_MAX: usize = 1000;
@@ -46,7 +46,7 @@ pub(crate) async fn watch<J: Journal>(journal: &Arc<J>, sink: &Sink, log: &Attem
         let next_at = Instant::now() + COUNT_INTERVAL.max(started.elapsed() * RECOUNT_DELAY_FACTOR);
         match found {
             Ok((gaps, folder)) => {
-                // Only a change of the sink, which restarts this task, can add to what it lacks.
+                // Only a change of the sink or an erasure, which restart this task, can add to what it lacks.
                 may_have_gaps = !gaps.is_empty();
                 log.set_own_warnings(gaps.into_iter().chain(folder).collect());
                 if !may_have_gaps && changes.wait_for(|now| now.sinks != seen).await.is_err() {
@@ -60,12 +60,27 @@ pub(crate) async fn watch<J: Journal>(journal: &Arc<J>, sink: &Sink, log: &Attem
     std::future::pending().await
 }
 
-/// Returns a warning for each way in which a sink's destination is out of date because its settings were changed. Blocks
-/// the calling thread.
+/// Returns the warnings to show for a sink: those that its worker has reported, and those about withheld content, which
+/// need no worker.
+///
+/// # Errors
+/// The state can't be read.
+pub fn sink_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, ReadError> {
+    let reported = query::sink_history(view, &sink.org_id, &sink.sink_id)?.warnings;
+    let withheld = query::coverage(view, sink)?.withheld.unwrap_or_default();
+    Ok([reported.unwrap_or_default(), withheld::warnings(&withheld)].concat())
+}
+
+/// Returns a warning for each way in which a sink's destination is out of date because its settings were changed, or an
+/// erasure has missed it. Blocks the calling thread.
 ///
 /// # Errors
 /// The state can't be read.
 pub fn gap_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, ReadError> {
+    Ok(erasures::warning(view, sink)?.into_iter().chain(skip_warnings(view, sink)?).collect())
+}
+
+fn skip_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, ReadError> {
     let mut record = coverage::current(view, sink)?;
     record.skips.retain(|skip| !skip.is_accepted);
     if record.skips.is_empty() {
@@ -82,7 +97,7 @@ pub fn gap_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, ReadE
         };
         let gap = coverage::gap(view, (sink, &record), (app, &key), head)?;
         let what = match gap.filter(|gap| gap.needs_backfill(head)).map(|gap| gap.reason) {
-            None | Some(SkipReason::Discarded) => return Ok(true),
+            None | Some(SkipReason::Discarded | SkipReason::Withheld) => return Ok(true),
             Some(_) if head.deleted => "deletions that an earlier filter kept from the destination",
             Some(SkipReason::Filtered) => {
                 "documents that the destination lacks since the filter was widened"

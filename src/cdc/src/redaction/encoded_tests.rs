@@ -166,6 +166,6 @@ fn withholding_is_reported_and_spares_what_can_be_redacted() {
         let event: Value =
             serde_json::from_slice(&renderer.delivery(&snapshot, false).body).unwrap();
         assert_eq!(event["after"], json!({ "kind": "peat.nats-bridge", "payload": payload }));
-        assert_eq!(renderer.decoder.warnings().len(), warnings);
+        assert_eq!(renderer.decoder.withheld().len(), warnings);
     }
 }

@@ -7,13 +7,13 @@ use peat_gateway_api_types::{Partitioning, SinkOptions, SinkRoute};
 use peat_gateway_crypto::internal::tls;
 use peat_gateway_state::command::COVERAGE_FROM;
 use peat_gateway_state::internal::{DELETION_REASONS_FROM, SINK_ROUTES_FROM, proxied_sinks_from};
-use peat_gateway_state::record::{Sink, SinkKind};
+use peat_gateway_state::record::{Payload, Sink, SinkKind};
 use peat_gateway_state::{ReadError, Reader};
 use serde_json::json;
 
 use super::credentials::SinkCredentials;
 use super::{Destination, Invalid, Kind, NodeSettings, OpenContext, Server, SinkType};
-use super::{file, kafka, nats, server_url};
+use super::{file, kafka, masking, missing_feature, nats, postgres, redis, server_url};
 
 /// Everything that describes a sink's destination, apart from its credentials.
 #[derive(Clone, Debug)]
@@ -109,7 +109,7 @@ impl Settings {
     /// As for [`SinkType::open`].
     pub fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         tls::install_provider();
-        match &self.sink_type {
+        let destination = match &self.sink_type {
             #[cfg(feature = "kafka")]
             SinkType::Kafka(sink) => kafka::open(sink, &self.options, context),
             #[cfg(feature = "nats")]
@@ -117,8 +117,10 @@ impl Settings {
                 nats::open(sink, self.options.nats.clone().unwrap_or_default(), context)
             }
             SinkType::File(sink) => file::open(sink, &self.options, context),
-            other => other.open(context),
-        }
+            other => other.client().map_err(missing_feature)?.open(context),
+        }?;
+        let url = self.token_url().and_then(|url| url.parse().ok());
+        Ok(masking::masked(destination, context.credentials.with_secrets_in(url.as_ref())))
     }
 
     /// Whether these settings send credentials only to servers that received them under the `old` settings.
@@ -149,6 +151,38 @@ impl Settings {
             }
         };
         place + if self.options.partition_by == Some(Partitioning::Date) { " date" } else { "" }
+    }
+
+    /// Names everything that decides whether a deletion lands on a document's earlier events: the servers, the
+    /// [place](Self::place) on them, and the format of the keys. Its fingerprint is stored too.
+    pub(crate) fn location(&self, payload: Payload) -> String {
+        let detail = match &self.sink_type {
+            SinkType::Kafka(sink) => {
+                let omits_schema = self.options.kafka.as_ref().is_some_and(|own| own.omit_schema);
+                format!(
+                    "{} {}",
+                    payload == Payload::State,
+                    omits_schema && sink.needs_state_payload()
+                )
+            }
+            SinkType::Postgres(sink) => postgres::database(sink),
+            SinkType::Redis(sink) => redis::database(sink).unwrap_or(0).to_string(),
+            SinkType::Nats(_) | SinkType::Webhook(_) | SinkType::File(_) => String::new(),
+        };
+        let hosts: BTreeSet<Server> = self.hosts().into_iter().collect();
+        json!([hosts, self.place(), detail]).to_string()
+    }
+
+    /// Whether the deletion of an erased document removes its content from the destination.
+    pub(crate) fn removes_content(&self, payload: Payload) -> bool {
+        match self.sink_type {
+            SinkType::Postgres(_) => true,
+            // Only this payload has Kafka's tombstones.
+            SinkType::Kafka(_) => payload == Payload::State,
+            SinkType::Nats(_) | SinkType::Redis(_) | SinkType::Webhook(_) | SinkType::File(_) => {
+                false
+            }
+        }
     }
 
     fn signs_for_aws(&self) -> bool {

@@ -18,6 +18,7 @@ use super::job::Verification;
 use super::replicas::{self, Replica, State};
 use super::{DocumentId, Error};
 use crate::dead_letters::overtaking::is_overtaken;
+use crate::erasures::{DeliveryHistory, Erased, Reach};
 use crate::snapshot;
 
 /// Number of head records read per scan.
@@ -37,6 +38,13 @@ impl Delivered {
     }
 }
 
+/// What a pass reads from the destination.
+struct Selection {
+    formations: Vec<AppId>,
+    /// The erased documents, which the destination must lack whatever the filter.
+    erased: BTreeSet<DocumentId>,
+}
+
 impl Verification {
     /// Compares the documents in `only`, or all of them, and adds the verdicts to `findings`.
     pub(super) async fn compare(
@@ -44,13 +52,14 @@ impl Verification {
         only: Option<BTreeSet<DocumentId>>,
         findings: &mut Findings,
     ) -> Result<(), Error> {
-        let (before, formations) =
-            self.read(|this, view| Ok((this.delivered(view)?, this.formations(view)?))).await?;
+        let (before, Selection { formations, erased }) =
+            self.read(|this, view| Ok((this.delivered(view)?, this.selection(view)?))).await?;
         let only = only.map(Arc::new);
         let this = Arc::clone(self);
         let wanted = only.clone();
         let is_wanted = move |id: &DocumentId| {
-            wanted.as_ref().map_or_else(|| this.selects(&id.0, &id.1), |only| only.contains(id))
+            let is_selected = || this.selects(&id.0, &id.1) || erased.contains(id);
+            wanted.as_ref().map_or_else(is_selected, |only| only.contains(id))
         };
         let replicas = replicas::read(&*self.opened.destination, &formations, is_wanted).await?;
 
@@ -88,15 +97,24 @@ impl Verification {
         })
     }
 
-    fn formations(&self, view: &dyn Reader) -> Result<Vec<AppId>, ReadError> {
+    fn selection(&self, view: &dyn Reader) -> Result<Selection, ReadError> {
         let selected = &self.sink.filter.app_ids;
         let all = query::formations(view, &self.sink.org_id, None, usize::MAX)?.into_iter();
         // Whatever the destination still has of a deleted formation is a difference.
-        Ok(all
+        let mut formations: BTreeSet<AppId> = all
             .map(|one| one.app_id)
             .chain(query::deleted_formations(view, &self.sink.org_id)?)
             .filter(|app| selected.is_empty() || selected.contains(app))
-            .collect())
+            .collect();
+        let history = DeliveryHistory::read(view, &self.sink)?;
+        let erased = Erased::all(view, &self.sink.org_id)?;
+        // Other formations may have topics that the sink isn't allowed to read.
+        let delivered = erased.iter().filter(|one| history.reach(one) != Reach::NeverDelivered);
+        formations.extend(delivered.map(|one| one.app.clone()));
+        Ok(Selection {
+            formations: formations.into_iter().collect(),
+            erased: erased.into_iter().map(|one| (one.app, one.key)).collect(),
+        })
     }
 
     fn selects(&self, app: &AppId, key: &DocumentKey) -> bool {
@@ -172,6 +190,10 @@ impl Pass<'_> {
         replica: Option<&Replica>,
     ) -> Result<Verdict, ReadError> {
         let live = head.filter(|head| !head.deleted);
+        // The document was written again after its erasure, and a repair must not send what the filter excludes.
+        if live.is_some() && !self.job.selects(&id.0, &id.1) {
+            return Ok(Verdict::Ignored);
+        }
         let kind = match (live, replica) {
             (Some(_), None) => DifferenceKind::Missing,
             (None, Some(_)) => DifferenceKind::Extra,

@@ -16,6 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::findings::{Findings, Mode};
 use super::{Environment, Error};
 use crate::gate::Gates;
+use crate::journal::ReplicatedJournal;
 use crate::open::{self, Opened};
 
 /// Maximum number of passes after the first. Documents that are still skipped or different are then reported.
@@ -43,6 +44,7 @@ pub(super) struct Verification {
     pub(super) sink: Sink,
     pub(super) opened: Opened,
     pub(super) gates: Arc<Gates>,
+    pub(super) journal: Arc<ReplicatedJournal>,
     pub(super) reporter: Arc<Reporter>,
 }
 
@@ -91,7 +93,13 @@ async fn verify(
         (true, false) => Mode::Paused,
     };
     let opened = Box::pin(open::for_verification(journal, settings, &sink)).await?;
-    let verification = Arc::new(Verification { sink, opened, gates: Arc::clone(gates), reporter });
+    let verification = Arc::new(Verification {
+        sink,
+        opened,
+        gates: Arc::clone(gates),
+        journal: Arc::clone(journal),
+        reporter,
+    });
     let mut findings = Findings::default();
     let error = Box::pin(verification.run_passes(mode, &mut findings)).await.err();
     Ok(findings.result(mode, error.map(|error| chain(&error))))

@@ -29,7 +29,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::job::Request;
 use crate::gate::Gates;
-use crate::journal::ReplicatedJournal;
+use crate::journal::{ReplicatedJournal, WorkError};
 use crate::open::OpenError;
 use crate::sinks::{Failure, NodeSettings};
 
@@ -65,6 +65,8 @@ enum Error {
     Read(#[from] ReadError),
     #[error("could not commit the job's progress")]
     Propose(#[from] ProposeError),
+    #[error("could not record the content that the repair withholds")]
+    Record(#[from] WorkError),
     #[error("the job's progress was rejected: {0}")]
     Rejected(String),
     #[error("the verification failed unexpectedly")]

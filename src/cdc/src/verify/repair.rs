@@ -7,15 +7,16 @@ use std::time::Duration;
 use peat_gateway_crypto::internal::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
+use peat_gateway_state::internal::erased_document;
 use peat_gateway_state::query::{self, JournaledEvent};
-use peat_gateway_state::record::{EventKind, JournalEvent, Provenance, event_id};
+use peat_gateway_state::record::{DeletionReason, EventKind, JournalEvent, Provenance, event_id};
 use peat_gateway_state::{ReadError, Reader};
 
 use super::findings::Findings;
 use super::job::Verification;
 use super::{DocumentId, Error};
 use crate::sinks::{Delivery, FailureClass};
-use crate::snapshot;
+use crate::{snapshot, withheld};
 
 /// Maximum number of documents per batch, which limits how long regular delivery waits.
 const BATCH_DOCUMENTS_MAX: usize = 256;
@@ -67,7 +68,7 @@ impl Verification {
             && let Some((id, sequence)) = queue.pop_front()
         {
             let current = snapshot::document(view, &self.sink.org_id, &id.0, &id.1)?;
-            let event = current.unwrap_or_else(|| self.tombstone(&id.0, &id.1));
+            let event = current.map_or_else(|| self.tombstone(view, &id.0, &id.1), Ok)?;
             let delivery = self.opened.renderer.delivery(&event, true);
             bytes += delivery.body.len();
             if bytes > limits.batch_bytes && !batch.is_empty() {
@@ -86,6 +87,7 @@ impl Verification {
     ) -> Result<(Vec<Repair>, Option<String>), Error> {
         // The report is fenced, so a deposed leader stops here instead of writing from its stale state.
         self.reporter.confirm_leadership().await?;
+        withheld::record(&*self.journal, &self.sink, &self.opened.renderer.decoder).await?;
         let closing = tokio::time::timeout(GATE_TIMEOUT, self.gates.close(&self.sink));
         let gate = closing.await.map_err(|_| Error::Busy)?;
         let batch = self.read(move |this, view| this.still_current(view, batch)).await?;
@@ -126,7 +128,13 @@ impl Verification {
     }
 
     /// Returns a tombstone for a document that the gateway doesn't have.
-    fn tombstone(&self, app: &AppId, key: &DocumentKey) -> JournaledEvent {
+    fn tombstone(
+        &self,
+        view: &dyn Reader,
+        app: &AppId,
+        key: &DocumentKey,
+    ) -> Result<JournaledEvent, ReadError> {
+        let erased = erased_document(view, &self.sink.org_id, app, key)?;
         // The ID is unique, so that consumers don't discard the event as a duplicate of an earlier repair.
         let change_hash = Hash32(sha256::digest(ulid::Ulid::generate().to_bytes()));
         let event = JournalEvent {
@@ -137,12 +145,12 @@ impl Verification {
             change_hash,
             document_sequence: 0,
             observed_at: unix_ms(),
-            actor: String::new(),
+            actor: erased.map(|_| DeletionReason::Erased.actor()).unwrap_or_default(),
             patches: b"[]".to_vec(),
             provenance: Some(Provenance::default()),
             wrapping: None,
             images: None,
         };
-        JournaledEvent { sequence: 0, event }
+        Ok(JournaledEvent { sequence: 0, event })
     }
 }

@@ -8,12 +8,14 @@ use futures_util::stream::FuturesUnordered;
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{COVERAGE_FROM, CoverageUpdate, SinkUpdate};
+use peat_gateway_state::internal::DELIVERY_PERIODS_FROM;
 use peat_gateway_state::record::PendingRepair;
 use tokio::time::Instant;
 
 use super::Worker;
 use crate::journal::{Journal, WorkError};
 use crate::sinks::{Failure, Loss};
+use crate::withheld;
 
 /// Repairs within this period count as repeated.
 const REPEAT_PERIOD_MS: u64 = 3_600_000;
@@ -83,12 +85,13 @@ impl<J: Journal> Worker<J> {
         self.checks.next_at = Some(Instant::now() + delay);
     }
 
-    /// Reports the destination's warnings, together with those about values that couldn't be decrypted.
+    /// Reports the destination's warnings. Until the coverage can store withheld content, they include that.
     pub(super) fn report_warnings(&self) {
-        if let Some(warnings) = &self.checks.warnings {
-            self.attempt_log
-                .set_warnings([warnings.clone(), self.source.renderer.decoder.warnings()].concat());
+        let Some(mut warnings) = self.checks.warnings.clone() else { return };
+        if self.journal.version() < DELIVERY_PERIODS_FROM {
+            warnings.extend(withheld::warnings(&self.source.renderer.decoder.withheld()));
         }
+        self.attempt_log.set_warnings(warnings);
     }
 
     /// Remembers the loss that a failure reports, if any.

@@ -78,7 +78,7 @@ impl Lookahead {
             for stored in events.into_iter().take_while(|stored| stored.sequence <= end) {
                 let event = &stored.event;
                 let document = (event.app_id.clone(), event.document.clone());
-                let is_usable = source.wants(event)
+                let is_usable = source.wants(&stored)
                     && self.seen.insert(document.clone())
                     && (contents.is_some() || !source.renderer.lacks_images(event));
                 if is_usable && self.tried.insert(collection(&document.0, &document.1)) {

@@ -42,7 +42,7 @@ struct Brokers {
     template: Template,
     format: Format,
     connection: Connection,
-    /// What the latest read found of documents in partitions that their keys no longer map to.
+    /// What the latest read found of documents under earlier keys, or in partitions that their keys no longer map to.
     stale: Mutex<StaleRecords>,
     writer: Mutex<(Availability, Producer)>,
     monitor: Monitor,
@@ -163,7 +163,7 @@ impl Brokers {
         Ok(Receipt::new(0, detail))
     }
 
-    /// Precedes each record with tombstones for its key in the partitions where that key is stale.
+    /// Precedes each record with tombstones for the stale records of its document.
     async fn with_stale_removed<'d>(&self, records: Vec<Record<'d>>) -> Vec<Record<'d>> {
         let stale = self.stale.lock().await;
         if stale.is_empty() {
@@ -171,14 +171,14 @@ impl Brokers {
         }
         let mut all = Vec::new();
         for record in records {
-            let Record { delivery, topic, key, .. } = &record;
-            let partitions = stale.get(&(topic.name.clone(), key.clone().into_bytes()));
-            all.extend(partitions.into_iter().flatten().map(|partition| Record {
+            let Record { delivery, topic, .. } = &record;
+            let slots = stale.get(&(delivery.app.clone(), delivery.document.clone()));
+            all.extend(slots.into_iter().flatten().map(|slot| Record {
                 delivery,
                 topic: topic.clone(),
-                key: key.clone(),
+                key: String::from_utf8_lossy(&slot.key).into_owned(),
                 value: None,
-                partition: Some(*partition),
+                partition: Some(slot.partition),
             }));
             all.push(record);
         }

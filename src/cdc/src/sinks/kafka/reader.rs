@@ -41,12 +41,19 @@ pub(super) const SETTINGS: &[(&str, &str)] = &[
     ("fetch.wait.max.ms", "50"),
 ];
 
-/// The partitions in which a key of a topic has a live record, although its newest record is in another one. Adding
-/// partitions leaves these behind, because compaction works per partition.
-pub(super) type StaleRecords = HashMap<(String, Vec<u8>), Vec<i32>>;
+/// The live records of each document that compaction never removes, because it works per key and partition. Adding
+/// partitions leaves these behind, and so does a change of the keys.
+pub(super) type StaleRecords = HashMap<(AppId, DocumentKey), BTreeSet<Slot>>;
 
-/// See [`Destination::read_back`](crate::sinks::Destination::read_back). If the records form a table, a document with
-/// stale records in a compacted topic is reported as different.
+/// What compaction keeps one record of, within a topic.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Slot {
+    pub(super) key: Vec<u8>,
+    pub(super) partition: i32,
+}
+
+/// See [`Destination::read_back`](crate::sinks::Destination::read_back). A document with stale records in a compacted
+/// topic is reported as different, if it is deleted or the records form a table.
 pub(super) async fn read_back(
     connection: &Connection,
     org: &OrgId,
@@ -56,12 +63,14 @@ pub(super) async fn read_back(
     found: mpsc::Sender<Stored>,
 ) -> Result<StaleRecords, Failure> {
     let client = Handle::start(&connection.with(SETTINGS))?;
-    let reader = Reader { client, org: org.clone(), found: found.clone() };
     let formations = formations.to_vec();
+    let reader = Reader { client, org: org.clone(), formations, found: found.clone() };
     let template = template.clone();
     let reading = on_thread(move || {
-        let topics = reader.topics(&template, &formations)?.into_iter();
-        topics.map(|topic| Ok((reader.read(&topic)?, topic))).collect::<Result<Vec<_>, Failure>>()
+        let topics = reader.topics(&template)?.into_iter();
+        topics
+            .map(|topic| Ok((reader.read(&topic, is_table)?, topic)))
+            .collect::<Result<Vec<_>, Failure>>()
     });
     let renewing = async {
         while connection.authenticate().await.is_ok() {
@@ -72,15 +81,13 @@ pub(super) async fn read_back(
     };
     let topics = tokio::select! { read = reading => read??, never = renewing => never };
     let mut stale = StaleRecords::new();
-    for (documents, topic) in
-        topics.into_iter().filter(|(documents, _)| is_table && !documents.is_empty())
-    {
+    for (documents, topic) in topics.into_iter().filter(|(documents, _)| !documents.is_empty()) {
         let policies = compaction::describe(connection, std::slice::from_ref(&topic)).await;
         if policies.is_some_and(|policies| policies.iter().any(|(_, is_compacted)| !is_compacted)) {
             continue;
         }
-        for ((app, document), Positions { key, live, .. }) in documents {
-            stale.insert((topic.name.clone(), key), live);
+        for ((app, document), Positions { live, .. }) in documents {
+            stale.insert((app.clone(), document.clone()), live);
             // No document equals this text.
             let content = StoredContent::Document("stale records".to_owned());
             found.send(Stored { app, document, content }).await.ok();
@@ -92,6 +99,7 @@ pub(super) async fn read_back(
 struct Reader {
     client: Handle<Client>,
     org: OrgId,
+    formations: Vec<AppId>,
     found: mpsc::Sender<Stored>,
 }
 
@@ -105,27 +113,23 @@ struct Age {
 /// Where a document's records are.
 #[derive(Default)]
 struct Positions {
-    /// The partition of the record that was last sent.
-    partition: i32,
+    /// The slot of the record that was last sent.
+    newest: Slot,
     /// That record's age.
     age: Age,
-    /// That record's key.
-    key: Vec<u8>,
-    /// The partitions in which the last record with that key has a value.
-    live: Vec<i32>,
+    /// Whether that record deletes the document.
+    is_deleted: bool,
+    /// The slots whose last record has the document's content.
+    live: BTreeSet<Slot>,
 }
 
 type Documents = HashMap<(AppId, DocumentKey), Positions>;
 
 impl Reader {
     /// Returns the topics that can have records of these formations. Blocks.
-    fn topics(
-        &self,
-        template: &Template,
-        formations: &[AppId],
-    ) -> Result<BTreeSet<Topic>, Failure> {
+    fn topics(&self, template: &Template) -> Result<BTreeSet<Topic>, Failure> {
         // A topic without the formation in its name may have records even if no formation is left.
-        let names = || formations.iter().map(AppId::as_str);
+        let names = || self.formations.iter().map(AppId::as_str);
         if !template.has_collection() {
             return Ok(names()
                 .map(|app| template.topic_for(app, ""))
@@ -140,7 +144,7 @@ impl Reader {
     }
 
     /// Reads a topic up to its current end, and returns the documents that have stale records. Blocks.
-    fn read(&self, topic: &Topic) -> Result<Documents, Failure> {
+    fn read(&self, topic: &Topic, is_table: bool) -> Result<Documents, Failure> {
         let mut ends = self.assign(topic).map_err(|error| self.failure(topic, &error))?;
         let mut documents = Documents::new();
         let mut progressed_at = Instant::now();
@@ -174,8 +178,10 @@ impl Reader {
                 return Err(self.failure(topic, &error));
             }
         }
-        documents.retain(|_, Positions { partition, live, .. }| {
-            live.retain(|other| other != partition);
+        documents.retain(|_, Positions { newest, is_deleted, live, .. }| {
+            live.remove(newest);
+            // Consumers may still need the earlier keys of a document that exists.
+            live.retain(|other| *is_deleted || (is_table && other.key == newest.key));
             !live.is_empty()
         });
         Ok(documents)
@@ -205,14 +211,18 @@ impl Reader {
     }
 
     fn send(&self, topic: &Topic, message: &BorrowedMessage<'_>, documents: &mut Documents) {
+        let partition = message.partition();
+        let slot = Slot { key: message.key().unwrap_or_default().to_vec(), partition };
         let Some(stored) = record::decode(&self.org, message.key(), message.payload()) else {
+            if message.payload().is_none() {
+                self.clear_patches_slot(&slot, documents);
+            }
             return;
         };
         if topic.formation().is_some_and(|only| only != stored.app.as_str()) {
             return;
         }
-        let partition = message.partition();
-        let key = message.key().unwrap_or_default();
+        let is_deletion = record::is_deletion(&stored.content);
         // A repair's tombstone in an old partition may have the same timestamp as the record that replaces it.
         let age = Age {
             timestamp_ms: message.timestamp().to_millis(),
@@ -221,20 +231,28 @@ impl Reader {
         let known = documents.entry((stored.app.clone(), stored.document.clone())).or_default();
         // A document moves to another partition if partitions are added or its key changes with the payload. Only
         // the timestamps order its records then.
-        let is_newest = known.partition == partition || known.age <= age;
-        if is_newest && known.key != key {
-            known.key = key.to_vec();
-            known.live = Vec::new();
-        }
-        if known.key == key {
-            known.live.retain(|other| *other != partition);
-            known.live.extend(age.has_value.then_some(partition));
+        let is_newest = known.newest.partition == partition || known.age <= age;
+        if is_deletion {
+            known.live.remove(&slot);
+        } else {
+            known.live.insert(slot.clone());
         }
         if is_newest {
-            known.partition = partition;
+            known.newest = slot;
+            known.is_deleted = is_deletion;
             known.age = age;
             // The caller stops reading once the receiver is gone.
             self.found.blocking_send(stored).ok();
+        }
+    }
+
+    /// Applies a repair's tombstone for a key of the `patches` payload, which doesn't name the formation.
+    fn clear_patches_slot(&self, slot: &Slot, documents: &mut Documents) {
+        let key = DocumentKey::from_trusted(String::from_utf8_lossy(&slot.key).into_owned());
+        for app in &self.formations {
+            if let Some(known) = documents.get_mut(&(app.clone(), key.clone())) {
+                known.live.remove(slot);
+            }
         }
     }
 

@@ -9,7 +9,7 @@
 
 use bytes::Bytes;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
-use peat_gateway_state::record::Payload;
+use peat_gateway_state::record::{EventKind, Payload};
 use serde::Deserialize;
 
 use super::config::KafkaSink;
@@ -127,6 +127,16 @@ impl Format {
         let Operation { op } = serde_json::from_slice(body)?;
         let key = format!("{org}/{app}/{document}");
         Ok(Encoded { key, value: body.clone(), is_deletion: op == "delete" })
+    }
+}
+
+/// Whether a record says that its document is deleted.
+pub(super) fn is_deletion(content: &StoredContent) -> bool {
+    match content {
+        StoredContent::Deleted => true,
+        StoredContent::Document(_) => false,
+        StoredContent::Event(body) => serde_json::from_slice(body)
+            .is_ok_and(|event: Plain| event.kind == EventKind::Tombstone.word()),
     }
 }
 

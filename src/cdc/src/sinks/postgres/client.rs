@@ -15,7 +15,7 @@ use super::positions::{self, Key};
 use super::sql::{Sql, outage};
 use super::tables::{Catalog, Prepared};
 use super::text::Charset;
-use super::{migration, read_back};
+use super::{erasures, migration, read_back};
 use crate::sinks::session::Server;
 use crate::sinks::{
     Delivery, Destination, Documents, Failure, Invalid, Open, OpenContext, PRESENCE_KIND, Receipt,
@@ -40,6 +40,8 @@ struct Connection {
     tables: Prepared,
     /// Whether every row was found to have its collection.
     is_filled: bool,
+    /// Whether a check has found no erased content since the latest erasure.
+    is_erasure_checked: bool,
 }
 
 impl Open for PostgresSink {
@@ -66,7 +68,7 @@ impl Server for Database {
     async fn connect(&self) -> Result<Connection, Failure> {
         let sql = Sql::new(self.connector.connect().await?, &self.schema);
         let tables = self.prepare(&sql).await.map_err(outage)?;
-        Ok(Connection { sql, tables, is_filled: false })
+        Ok(Connection { sql, tables, is_filled: false, is_erasure_checked: false })
     }
 
     async fn write(
@@ -74,6 +76,7 @@ impl Server for Database {
         connection: &mut Connection,
         batch: &[Delivery],
     ) -> Result<Receipt, Failure> {
+        connection.is_erasure_checked &= !batch.iter().any(erasures::is_erasure);
         let Connection { sql, tables, .. } = &*connection;
         let charset = self.charset();
         let events: Vec<Event<'_>> =
@@ -98,6 +101,7 @@ impl Server for Database {
         let left_out = format!("{{{}}}", left_out.join(","));
         let added =
             sql.execute("write events", &tables.insert_events, &[&bodies, &left_out]).await?;
+        erasures::blank(sql, tables, &self.org, &events).await?;
         let writer = Writer {
             sql,
             org: &self.org,
@@ -129,6 +133,12 @@ impl Server for Database {
             None => Vec::new(),
         };
         warnings.extend(self.migration_warnings(connection).await.map_err(outage)?);
+        if !connection.is_erasure_checked {
+            let Connection { sql, tables, .. } = &*connection;
+            let warning = erasures::warning(sql, tables, &self.org).await.map_err(outage)?;
+            connection.is_erasure_checked = warning.is_none();
+            warnings.extend(warning);
+        }
         Ok(warnings)
     }
 
@@ -152,7 +162,7 @@ impl Database {
         &self,
         connection: &mut Connection,
     ) -> Result<Vec<String>, Failure> {
-        let Connection { sql, tables, is_filled } = connection;
+        let Connection { sql, tables, is_filled, .. } = connection;
         if tables.is_outdated(sql).await? {
             *tables = Box::pin(self.prepare(sql)).await?;
             *is_filled = false;

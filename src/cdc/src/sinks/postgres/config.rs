@@ -17,6 +17,12 @@ const NAME_BYTES_MAX: usize = 63;
 /// The first cluster version in which connection strings mean what they mean to libpq.
 const LIBPQ_FROM: u16 = 8;
 
+/// Returns the database that a sink's connection string names. It defaults to the user's name.
+pub(crate) fn database(sink: &PostgresSink) -> String {
+    let Ok(string) = ConnectionString::parse(&sink.url) else { return String::new() };
+    string.get("dbname").or_else(|| string.get("user")).unwrap_or_default().to_owned()
+}
+
 /// Returns the settings of a Postgres sink that an earlier release saved, if their URL has since changed its meaning.
 /// The returned URL spells out the old meaning. For example, `sslmode=require` used to verify the server, so it
 /// becomes `sslmode=verify-full`, and stays that way when a client reads the settings and saves them again.

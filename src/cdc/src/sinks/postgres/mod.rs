@@ -19,6 +19,10 @@ mod connector;
 #[cfg(feature = "postgres")]
 mod documents;
 #[cfg(feature = "postgres")]
+mod erasures;
+#[cfg(feature = "postgres")]
+mod errors;
+#[cfg(feature = "postgres")]
 mod migration;
 #[cfg(feature = "postgres")]
 mod monitor;
@@ -40,6 +44,6 @@ mod text;
 #[cfg(feature = "postgres")]
 mod verifier;
 
-pub(crate) use config::{PostgresSink, upgraded};
+pub(crate) use config::{PostgresSink, database, upgraded};
 #[cfg(feature = "postgres")]
 pub use reader::PostgresReader;

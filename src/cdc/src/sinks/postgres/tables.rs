@@ -85,6 +85,8 @@ pub(super) struct Prepared {
     pub(super) insert_events: String,
     /// The tables whose column `collection` the sink writes.
     pub(super) with_collection: Vec<&'static str>,
+    /// The columns of `events` besides `patches` that can have a document's content, with any payload.
+    pub(super) content_columns: Vec<&'static str>,
     /// The columns that it can't write, with their remedies.
     pub(super) warnings: Vec<String>,
     /// The schema as a remedy spells it.
@@ -186,11 +188,17 @@ impl Catalog {
             }
         }
         added.extend(COLLECTION.iter().filter(|_| with_collection.contains(&"events")));
+        let exists = |name: &&str| {
+            added.iter().any(|(new, _)| new == name)
+                || self.tables.get("events").is_some_and(|table| table.columns.contains_key(*name))
+        };
+        let content_columns = ["versions", "before", "after"].into_iter().filter(exists).collect();
         let added: Vec<_> = added.iter().flat_map(|(name, _)| [", ", name]).collect();
         let insert_events = EVENTS.replace("{added}", &added.concat());
         Ok(Prepared {
             insert_events,
             with_collection,
+            content_columns,
             warnings,
             schema: self.schema,
             tables: self.tables,
