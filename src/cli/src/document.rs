@@ -13,13 +13,15 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_client::{Request, requests};
 use peat_gateway_config::Process;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::fields::{columns, field};
 use super::names::FormationArgument;
 use super::newest::{PAGE_ITEMS_MAX, Pages};
 use super::output::{Column, Format};
-use super::{Connection, Context, Exit, Failure, amount, confirm, document_query, output};
+use super::{
+    Connection, Context, Exit, Failure, amount, confirm, document_erasure, document_query, output,
+};
 
 /// Arguments of `document`.
 #[derive(Args, Debug)]
@@ -206,8 +208,7 @@ const STATUS_COLUMNS: &[Column] = columns! { DocumentStatus:
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const ERASURE_NOTE: &str = "The bytes leave each node's disk later, when its Raft log is purged and its files are compacted; see \
-                            docs/operations/document-lifecycle.md. Devices, earlier backups, and events that sinks have \
-                            already received keep their copies.";
+                            docs/operations/document-lifecycle.md. Devices and earlier backups keep their copies.";
 const CHANGE_COLUMNS: &[Column] = columns! { DocumentChange:
     ("NUMBER", number),
     ("TIME", (origin).observed_at),
@@ -269,10 +270,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Status(target) => {
             let (app, document) = target.ids()?;
-            context.record(
-                STATUS_COLUMNS,
-                client.send(requests::get_document_status(org, app, document)).await?.json(),
-            )
+            let status = client.send(requests::get_document_status(org, app, document)).await?;
+            return print_status(&context, status.json());
         }
         Verb::Resolve { target, heads, withheld } => {
             let (app, document) = target.ids()?;
@@ -293,7 +292,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Erase { target, unknown, yes } => {
             let (app, document) = target.ids()?;
             eprintln!(
-                "This permanently removes the content and the history of {document}, and deletes it from the sinks."
+                "This permanently removes the content and the history of {document}, and sends its deletion to the sinks."
             );
             confirm::ask(yes)?;
             let mut query = ErasureQuery::default();
@@ -308,8 +307,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                     "the erasure is accepted, but the content is still readable",
                 ));
             }
+            let status =
+                document_erasure::wait_for_sinks(&context, org, &app, &document, status).await?;
+            print_status(&context, &json!(status))?;
+            if let Some(warning) = document_erasure::warning(&status) {
+                eprintln!("warning: {warning}");
+            }
             eprintln!("{ERASURE_NOTE}");
-            context.record(STATUS_COLUMNS, &json!(status))
+            return Ok(());
         }
         Verb::Get(version) => {
             format!("{:#}\n", client.send(version.request(org, false)?).await?.exact())
@@ -347,6 +352,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
     };
     Ok(output::write(&text)?)
+}
+
+fn print_status(context: &Context, status: &Value) -> Result<(), Failure> {
+    output::write(&context.record(STATUS_COLUMNS, status))?;
+    document_erasure::print_sinks(context, status)
 }
 
 /// Waits until the leader has carried out a request, and says so if it takes longer.

@@ -232,6 +232,24 @@ pub struct DocumentStatus {
     /// The heads of the versions that devices hold, and whose content is withheld because they may precede the erasure.
     #[serde(default)]
     pub withheld: Vec<Vec<String>>,
+    /// What the latest erasure does to each sink's copies. Absent if there was none, or without `sink:read`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sinks: Option<Vec<SinkErasure>>,
+}
+
+/// What an erasure does to the copies that one sink has delivered.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct SinkErasure {
+    /// The sink's ID. The sink may have been deleted.
+    pub sink_id: String,
+    /// The sink's name, or else its ID.
+    pub name: String,
+    /// `removed` or `never_delivered` if the sink is done, `pending` while it is on its way to the deletion, `blocked` if it
+    /// needs an operator to get there, and `retained` if an operator has to remove a copy that may remain.
+    pub state: String,
+    /// The reason, and what to do.
+    pub explanation: String,
 }
 
 /// The version with which a divergence ends.

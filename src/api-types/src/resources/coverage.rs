@@ -90,7 +90,7 @@ pub struct DeliveryExplanation {
     pub sequence: u64,
     /// `delivered`, `pending`, `dead_lettered`, `excluded`, `missing`, `outdated` or `unknown`.
     pub state: String,
-    /// Why the event was skipped: a skip's `reason`, or `discarded`.
+    /// Why the event was skipped: a skip's `reason`, `discarded`, `withheld` or `erased`.
     pub reason: Option<String>,
     /// The answer, as a phrase.
     pub explanation: String,

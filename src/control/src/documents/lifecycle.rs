@@ -1,6 +1,7 @@
 //! Collection policies, erasure, the resolution of divergences, and the counts of documents. (ADR 0062)
 
 use peat_gateway_api_types::{DocumentStatus, DocumentTotalsView, PoliciesBody, PoliciesView};
+use peat_gateway_cdc::internal::Erased;
 use peat_gateway_state::command::{ChangeDocument, Extension, SetPolicies};
 use peat_gateway_state::ids::{DocumentKey, Hash32};
 use peat_gateway_state::internal::erased_document;
@@ -81,7 +82,7 @@ impl Documents {
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
         Ok(Reply {
-            value: status(snapshot.reader(), &scope, &document_key(key)?)?,
+            value: status(snapshot.reader(), call, &scope, &document_key(key)?)?,
             index: snapshot.index(),
         })
     }
@@ -142,7 +143,7 @@ impl Documents {
         let index =
             self.store.propose(call, Extension::ChangeDocument(command).into()).await?.index;
         Ok(Reply {
-            value: status(self.store.read_since(index).await?.reader(), &scope, &key)?,
+            value: status(self.store.read_since(index).await?.reader(), call, &scope, &key)?,
             index,
         })
     }
@@ -215,6 +216,7 @@ fn withheld(
 
 fn status(
     reader: &dyn Reader,
+    call: &Call,
     scope: &FormationRef,
     key: &DocumentKey,
 ) -> Result<DocumentStatus, Error> {
@@ -239,6 +241,12 @@ fn status(
     status.erasing = is_rewriting
         || matches!(request, Some((DocumentAction::Erase, index)) if !is_applied(index));
     status.resolving = matches!(request, Some((DocumentAction::Resolve(_), _)));
+    if let Some(record) = &erased
+        && call.caller.may(Operation::ReadSink, Resource::Organization(org.as_str()))
+    {
+        let erased = Erased::new(app.clone(), key.clone(), record);
+        status.sinks = Some(crate::sinks::erasure::of_all_sinks(reader, org, &erased)?);
+    }
     status.erased_at = erased.map(|erased| erased.erased_at);
     let hexadecimal = |heads: Vec<Hash32>| heads.iter().map(ToString::to_string).collect();
     status.withheld = withheld(reader, scope, key)?.into_iter().map(hexadecimal).collect();

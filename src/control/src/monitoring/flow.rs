@@ -176,7 +176,7 @@ fn read_flows(reader: &dyn Reader) -> Result<Flows, Error> {
         let mut flow = Flow { head: query::journal_bounds(reader, &org)?.last, ..Flow::default() };
         for sink in sinks {
             let cursor = query::cursor(reader, &org, &sink.sink_id)?.unwrap_or_default();
-            let warnings = query::sink_history(reader, &org, &sink.sink_id)?.warnings;
+            let warnings = peat_gateway_cdc::internal::sink_warnings(reader, &sink)?;
             let visible = SinkFlow {
                 kind: sink.sink_type.name().to_owned(),
                 state: SinkState::of(&sink, &cursor),
@@ -185,7 +185,7 @@ fn read_flows(reader: &dyn Reader) -> Result<Flows, Error> {
                 delivered: cursor.delivered,
                 behind: peat_gateway_state::internal::cursor_lag(reader, &org, &cursor)?,
                 dead_letters: cursor.letters.map_or(0, |count| count.letters),
-                warnings: warnings.map_or(0, |warnings| warnings.len() as u64),
+                warnings: warnings.len() as u64,
             };
             flow.sinks.insert(sink.sink_id.to_string(), visible);
         }

@@ -4,15 +4,16 @@ use peat_gateway_api_types::{
     BackfillBody, BackfillView, DeliveryExplanation, SinkCoverage, SkipView,
 };
 use peat_gateway_cdc::coverage::{self, Gap};
+use peat_gateway_cdc::internal::{DeliveryHistory, Erased, Reach};
 use peat_gateway_state::command::{ChangeCoverage, CoverageChange, Extension};
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::internal::without_response;
+use peat_gateway_state::internal::{erased_document, without_response};
 use peat_gateway_state::record::{
-    Backfill, BackfillScope, Document, EventKind, Sink, Skip, SkipReason,
+    Backfill, BackfillScope, DeletionReason, Document, EventKind, Sink, Skip, SkipReason,
 };
 use peat_gateway_state::{ReadError, Reader, query};
 
-use super::{Sinks, existing_sink, sink_id};
+use super::{Sinks, erasure, existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply, app_id, org_id};
 
@@ -208,8 +209,15 @@ fn explain(
     // The number of dead letters per sink is bounded.
     let mut letters = query::dead_letters(reader, org_id, sink_id, None, usize::MAX)?.into_iter();
     let letter = letters.find(|letter| letter.app_id == *app && letter.document == *key);
-    let passes = passes_filter(reader, sink, app, key, head)?;
-    let (state, explanation) = if passes == Some(false) {
+    let reach = erasure_reach(reader, sink, app, key, head)?;
+    let sends_erasure = matches!(reach, Some((_, true)));
+    let passes =
+        if sends_erasure { Some(true) } else { passes_filter(reader, sink, app, key, head)? };
+    let reach = reach.map(|(reach, _)| reach);
+    let (state, explanation) = if let Some(missed) = reach.filter(|reach| reach.is_missed()) {
+        answer.reason = Some(DeletionReason::Erased.word().to_owned());
+        ("outdated", format!("erased, but {}", erasure::describe(sink, missed)))
+    } else if passes == Some(false) {
         ("excluded", "excluded by the sink's filter".to_owned())
     } else if let Some(letter) = letter {
         ("dead_lettered", format!("dead-lettered: {}", letter.answer))
@@ -222,7 +230,10 @@ fn explain(
             (true, None) => "the sink hasn't reached the change yet".to_owned(),
         };
         ("pending", format!("pending, because {why}"))
-    } else if let Some(gap) = coverage::gap(reader, (sink, &record), (app, key), head)? {
+    } else if let Some(gap) = coverage::gap(reader, (sink, &record), (app, key), head)?
+        // The skip of an earlier filter doesn't know that the deletion was sent anyway.
+        && !(sends_erasure && gap.reason == SkipReason::Filtered)
+    {
         answer.reason = Some(gap.reason.word().to_owned());
         answer.needs_backfill = gap.needs_backfill(head);
         describe(gap)
@@ -232,6 +243,8 @@ fn explain(
         ("unknown", format!("unknown, because {}", coverage::describe(SkipReason::Unrecorded)))
     } else if passes.is_none() {
         ("unknown", "unknown, because the filter may have excluded this kind of event".to_owned())
+    } else if let Some(reach @ (Reach::Appended | Reach::Unrecorded)) = reach {
+        ("delivered", format!("erased, but {}", erasure::describe(sink, reach)))
     } else {
         ("delivered", "up to date".to_owned())
     };
@@ -240,10 +253,34 @@ fn explain(
     Ok(answer)
 }
 
+/// If a document is deleted by an erasure, returns what that does to a sink, and whether the sink sends the deletion.
+fn erasure_reach(
+    reader: &dyn Reader,
+    sink: &Sink,
+    app: &AppId,
+    key: &DocumentKey,
+    head: &Document,
+) -> Result<Option<(Reach, bool)>, ReadError> {
+    let deletion = query::document_notes(reader, (&sink.org_id, app), key)?.deletion;
+    let is_erased =
+        head.deleted && deletion.is_some_and(|one| one.reason == DeletionReason::Erased);
+    let Some(record) = erased_document(reader, &sink.org_id, app, key)?.filter(|_| is_erased)
+    else {
+        return Ok(None);
+    };
+    let erased = Erased::new(app.clone(), key.clone(), &record);
+    let history = DeliveryHistory::read(reader, sink)?;
+    Ok(Some((history.reach(&erased), history.sends_deletion(&erased))))
+}
+
 fn describe(Gap { reason, is_latest, .. }: Gap) -> (&'static str, String) {
     let (state, verdict) = match (reason, is_latest) {
         (SkipReason::Unrecorded, _) => ("unknown", "unknown"),
         (SkipReason::Reformatted, _) => ("outdated", "delivered in an older form"),
+        (SkipReason::Withheld, true) => ("outdated", "delivered without its readable content"),
+        (SkipReason::Withheld, false) => {
+            ("unknown", "possibly delivered without its readable content")
+        }
         (SkipReason::Moved | SkipReason::Lost, true) => ("missing", "not at the destination"),
         (_, true) => ("missing", "never delivered"),
         (_, false) => {

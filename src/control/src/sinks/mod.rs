@@ -4,6 +4,7 @@ mod coverage;
 pub mod dead_letters;
 pub(crate) mod decoding;
 pub(super) mod encryption;
+pub(crate) mod erasure;
 mod filter;
 mod imported;
 pub(super) mod kept_credentials;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use peat_gateway_api_types::{self as api_types, RepairView, SinkState};
 use peat_gateway_cdc::attempt_log::FAILING_MS_MAX;
+use peat_gateway_cdc::internal::sink_warnings;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::internal::clock_gaps;
 use peat_gateway_state::record::{Attempt, Cursor, DeadLetterState, HaltCause, Sink};
@@ -203,7 +204,7 @@ fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
         dead_letters: letters.len() as u64,
         refused_letters: rejected.count() as u64,
         documents_waiting: documents.len() as u64,
-        warnings: history.warnings.unwrap_or_default(),
+        warnings: sink_warnings(reader, sink)?,
         repairs: history.repairs.into_iter().flatten().rev().map(RepairView::from).collect(),
     })
 }

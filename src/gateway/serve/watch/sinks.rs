@@ -87,8 +87,8 @@ fn read(view: &dyn Reader) -> Result<Vec<SinkSample>, ReadError> {
     let seen = |sink: Sink| {
         let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
         let lag_events = peat_gateway_state::internal::cursor_lag(view, &sink.org_id, &cursor)?;
-        let warnings = query::sink_history(view, &sink.org_id, &sink.sink_id)?.warnings;
-        let first_warning = warnings.into_iter().flatten().next();
+        let warnings = peat_gateway_cdc::internal::sink_warnings(view, &sink)?;
+        let first_warning = warnings.into_iter().next();
         Ok(SinkSample { sink, cursor, lag_events, first_warning })
     };
     query::all_sinks(view)?.into_iter().map(seen).collect()

@@ -26,7 +26,7 @@ export function eraseDocument(document: DocumentRef): Act {
     dialog: {
       title: `Erase ${document_id}`,
       submit: 'Erase',
-      text: 'Permanently removes the content and the history from every node, and sends a deletion to the sinks. The bytes leave the disks at a later compaction. Devices and earlier backups keep their copies.',
+      text: 'Permanently removes the content and the history from every node, and sends a deletion to the sinks. This page then lists the sinks whose destinations keep a copy. The bytes leave the disks at a later compaction. Devices and earlier backups keep their copies.',
       fields: [REASON],
       command: (form) =>
         commandLine('document erase', [app_id, document_id], { org: org_id, ...reasonOption(form) }),
