@@ -1,11 +1,13 @@
 //! Tests the delivery guarantees of all sink types and both payloads side by side, against real servers (INV-3).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::http::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use super::consumer::{Table, follow_chains, last_afters, parsed};
+use super::erasures::MISSED;
+use super::withheld::{UNPARSABLE, WITHHELD};
 use super::{Fixture, TIMEOUT, random_text, run_scenario};
 use crate::support::deliveries::{check_sink, file_lines, text};
 use crate::support::sink_servers::{Kind, Server};
@@ -170,6 +172,8 @@ fn every_kind_of_sink_keeps_the_contract() {
         let partitions = fixture.create_with("--file parts --partitioned --from-earliest");
         let all = Vec::from_iter(ids(&sinks).chain(&files).chain([&partitions]));
         a_change_of_the_settings_leaves_no_gap_unannounced(&fixture, &all).await;
+        withheld_content_stays_reported(&fixture, &all).await;
+        an_erasure_passes_a_narrowed_filter_or_is_reported(&fixture, &all, &sinks).await;
     });
 }
 
@@ -196,6 +200,50 @@ async fn a_change_of_the_settings_leaves_no_gap_unannounced(fixture: &Fixture, s
     change("--drop-field value", 4 * DOCUMENTS + 4).await;
     for sink in sinks {
         fixture.wait_warnings(sink, &["an earlier redaction, payload or decoding: 19;"]).await;
+    }
+}
+
+async fn withheld_content_stays_reported(fixture: &Fixture, sinks: &[&String]) {
+    fixture.field.put("sensors:opaque", UNPARSABLE);
+    for sink in sinks {
+        fixture.wait_cursor(sink, 4 * DOCUMENTS + 5, 0).await;
+        fixture.change(sink, "--attempts-max 7").await;
+    }
+    for sink in sinks {
+        fixture.wait_warnings(sink, &["an earlier redaction", WITHHELD]).await;
+        assert_eq!(fixture.explain(sink, "sensors:opaque")["reason"], "withheld");
+        fixture.sink(&format!("backfill {sink} --dismiss")).failed(0);
+    }
+}
+
+async fn an_erasure_passes_a_narrowed_filter_or_is_reported(
+    fixture: &Fixture,
+    all: &[&String],
+    sinks: &Sinks,
+) {
+    for sink in all {
+        fixture.change(sink, "--collection other").await;
+    }
+    // The records can't tell whether this document had an event before the filter was narrowed.
+    fixture.field.put("sensors:4", 6);
+    fixture.wait_cursor(all[0], 4 * DOCUMENTS + 6, 0).await;
+    let certain = fixture.erase("sensors:3").await;
+    let uncertain = fixture.erase("sensors:4").await;
+    for sink in all {
+        fixture.wait_cursor(sink, 4 * DOCUMENTS + 8, 0).await;
+        fixture.wait_warnings(sink, &[&format!("{MISSED}: 1, most recently sensors:4")]).await;
+        assert_eq!(uncertain[*sink], "retained");
+    }
+    for (ids, target) in sinks {
+        for (payload, sink) in ids.iter().enumerate() {
+            let removes = matches!(target, Target::Server(server) if server.kind == Kind::Postgres
+                || (server.kind == Kind::Kafka && PAYLOADS[payload].0 == "state"));
+            assert_eq!(certain[sink], if removes { "removed" } else { "retained" });
+            let events = parsed(&target.events(payload).await);
+            let erased = events.iter().filter(|event| event["actor_id"] == "peat-gateway:erased");
+            let erased: BTreeSet<_> = erased.map(|event| text(event, "document_id")).collect();
+            assert_eq!(Vec::from_iter(erased), ["sensors:3"], "{sink}");
+        }
     }
 }
 

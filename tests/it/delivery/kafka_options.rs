@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::consumer::wait_delivered;
+use super::erasures::MISSED;
 use super::kafka_admin::{add_partitions, create_topic, delete_topic, records, sink_to, verify};
 use super::{Fixture, random_text, run_in_bursts};
 use crate::support::sink_servers::{Kind, Server};
@@ -105,4 +106,34 @@ async fn a_deleted_topic_is_left_alone(fixture: &Fixture, kafka: &Server) {
         })
         .await;
     assert!(!kafka.directory().join("data/gone-0").exists(), "{status}");
+}
+
+#[test]
+fn an_erased_document_under_earlier_keys_is_reported_and_repaired() {
+    run_in_bursts(1, async |fixture| {
+        let Some(kafka) = Server::prepare(Kind::Kafka).started("").await else { return };
+        create_topic(&kafka, "rekeyed", 1, 1, &["cleanup.policy=compact"]).await;
+        let sink = &sink_to(&fixture, kafka.port, "rekeyed", "");
+        let debezium =
+            format!("--kafka rekeyed --brokers 127.0.0.1:{} --envelope debezium", kafka.port);
+        for (sequence, change) in [(1, "--payload state"), (2, &debezium)] {
+            fixture.field.put("people:1", format!("Erased Person {sequence}"));
+            fixture.wait_cursor(sink, sequence, 0).await;
+            fixture.change(sink, change).await;
+        }
+        let live = || {
+            let lines = records(&kafka, "rekeyed");
+            let last: BTreeMap<_, _> =
+                lines.iter().filter_map(|line| line.split_once('|')).collect();
+            last.values().filter(|value| value.contains("Erased Person")).count()
+        };
+        assert_eq!(fixture.erase("people:1").await[sink], "retained");
+        fixture.wait_cursor(sink, 3, 0).await;
+        fixture
+            .until(sink, "status", |status| status["warnings"].to_string().contains(MISSED))
+            .await;
+        assert_eq!(live(), 2);
+        assert_eq!(verify(&fixture, sink, "--repair"), json!([0, 1]));
+        assert_eq!((verify(&fixture, sink, ""), live()), (json!([1, 0]), 0));
+    });
 }

@@ -7,6 +7,7 @@ mod catching_up;
 mod consumer;
 mod contract;
 mod dead_letters;
+mod erasures;
 mod gaps;
 mod isolation;
 mod kafka_admin;
@@ -37,6 +38,7 @@ mod settings;
 mod state;
 mod verify;
 mod webhook_auth;
+mod withheld;
 
 use std::time::Duration;
 

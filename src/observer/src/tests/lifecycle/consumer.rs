@@ -1,4 +1,4 @@
-//! A consumer of the organization's sink. It outlives the site, and checks what it is delivered (rule 4).
+//! A consumer of the organization's sink. It outlives the site, and checks what it is delivered (rules 4 and 7).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +13,8 @@ pub(super) struct Delivery {
     pub doc: Doc,
     /// The write that the document has after the event.
     pub after: Option<u64>,
+    pub is_erasure: bool,
+    pub is_withheld: bool,
 }
 
 #[derive(Clone, Default)]
@@ -27,6 +29,12 @@ pub(super) struct Consumer {
     redacts: bool,
     /// The documents whose latest event was redacted.
     redacted: BTreeSet<Doc>,
+    /// The documents whose latest event came without its content.
+    withheld: BTreeSet<Doc>,
+    /// Each destination with a document of which it has received content.
+    copies: BTreeSet<(u32, Doc)>,
+    /// The copies that were erased, and haven't been followed by the erasure's deletion.
+    erased_copies: BTreeSet<(u32, Doc)>,
     /// The highest sequence that any cluster has assigned.
     assigned: u64,
     /// The last sequence before each creation of the formation, whose documents count from the start.
@@ -41,7 +49,11 @@ impl Consumer {
     }
 
     pub(super) fn receive(&mut self, event: Delivery) -> Verdict {
-        let Delivery { sequence, document_sequence, doc, after } = event;
+        let Delivery { sequence, document_sequence, doc, after, is_erasure, is_withheld } = event;
+        self.copies.extend(after.map(|_| (self.destination, doc)));
+        if is_erasure {
+            self.erased_copies.remove(&(self.destination, doc));
+        }
         let earlier = self.received.insert(sequence, event);
         // An erasure turns an event into a deletion, and restoring an earlier backup turns it back.
         let is_same = |earlier: Delivery| {
@@ -61,6 +73,8 @@ impl Consumer {
             _ => {}
         }
         self.latest.insert(doc, event);
+        self.withheld.remove(&doc);
+        self.withheld.extend(is_withheld.then_some(doc));
         self.redacted.remove(&doc);
         self.redacted.extend(self.redacts.then_some(doc));
         Ok(())
@@ -69,6 +83,18 @@ impl Consumer {
     /// Records that the cluster has journaled a new event of a document.
     pub(super) fn record_event(&mut self, doc: Doc) {
         self.ahead.remove(&doc);
+    }
+
+    pub(super) fn record_erasure(&mut self, doc: Doc) {
+        self.erased_copies.extend(self.copies.extract_if(.., |(_, copied)| *copied == doc));
+    }
+
+    /// Checks that a sink that has caught up has sent an erasure to every destination with a copy, or reports that.
+    pub(super) fn check_erasure(&self, doc: Doc, is_reported: bool) -> Verdict {
+        let missed = self.erased_copies.iter().find(|(_, erased)| *erased == doc);
+        require(missed.is_none() || is_reported, 7, || {
+            format!("an erasure silently misses {missed:?}")
+        })
     }
 
     pub(super) fn record_exclusion(&mut self, doc: Doc) {
@@ -94,8 +120,9 @@ impl Consumer {
         warns: bool,
     ) -> Verdict {
         let replayed = self.latest.get(&doc).and_then(|latest| latest.after);
-        let is_current =
-            replayed == shown && (shown.is_none() || self.redacted.contains(&doc) == self.redacts);
+        let has_form =
+            self.redacted.contains(&doc) == self.redacts && !self.withheld.contains(&doc);
+        let is_current = replayed == shown && (shown.is_none() || has_form);
         let shows_gap = match state {
             None => self.excluded.contains(&doc),
             Some(state) => state == "excluded" || (state != "delivered" && warns),
@@ -114,9 +141,17 @@ impl Consumer {
     /// Starts over with the sink of a new organization.
     pub(super) fn replace(&mut self) {
         (self.latest, self.ahead, self.excluded) = Default::default();
+        self.forget_copies();
     }
 
     pub(super) fn restore(&mut self) {
         self.ahead.extend(Doc::ALL);
+        // An older state doesn't know where the lost cluster has delivered.
+        self.forget_copies();
+    }
+
+    fn forget_copies(&mut self) {
+        self.copies.clear();
+        self.erased_copies.clear();
     }
 }

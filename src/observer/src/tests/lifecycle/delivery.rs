@@ -1,20 +1,24 @@
-//! The organization's sink: how operators change it, and what its worker delivers (rule 4).
+//! The organization's sink: how operators change it, and what its worker delivers (rules 4 and 7).
 
 use peat_gateway_cdc::coverage;
-use peat_gateway_cdc::internal::{gap_warnings, snapshot};
+use peat_gateway_cdc::internal::{due_erasures, gap_warnings, sink_warnings, snapshot};
 use peat_gateway_cdc::sinks::Settings;
 use peat_gateway_state::Command;
 use peat_gateway_state::command::{
     CommitCursors, CoverageUpdate, CreateSink, CursorAdvance, Extension, ReportCoverage, UpdateSink,
 };
 use peat_gateway_state::ids::SinkId;
+use peat_gateway_state::internal::WithheldContent;
 use peat_gateway_state::query::{self, JournaledEvent};
-use peat_gateway_state::record::{Cursor, Payload, Sink, SinkFilter, SinkKind, SinkStart};
+use peat_gateway_state::record::{
+    Cursor, DeletionReason, Payload, Sink, SinkFilter, SinkKind, SinkStart,
+};
 
 use super::World;
 use super::checks::{after, doc_of, serials};
 use super::consumer::Delivery;
 use super::model::Verdict;
+use super::operator::FORMATION;
 use super::site::call;
 use super::steps::Doc;
 use crate::journal::Journal as _;
@@ -53,6 +57,10 @@ pub(super) fn filter(is_narrow: bool) -> SinkFilter {
     SinkFilter { collections, ..SinkFilter::default() }
 }
 
+fn redacts(sink: &Sink) -> bool {
+    sink.redaction.as_ref().is_some_and(|fields| !fields.drop.is_empty())
+}
+
 impl World {
     pub(super) fn create_sink(&mut self) {
         self.model.consumer.replace();
@@ -81,19 +89,33 @@ impl World {
         };
         let cursor = query::cursor(&*view, &org(), &sink()).unwrap().unwrap();
         let settings = Settings::read(&stored.sink_type).unwrap();
-        let mut opening = settings.opening(&cursor);
-        let redacts = stored.redaction.as_ref().is_some_and(|fields| !fields.drop.is_empty());
+        let mut opening = settings.located_opening(&stored, &cursor);
+        let redacts = redacts(&stored);
         opening.format = Some(redacts.into());
         self.model.consumer.open(opening.destination, redacts);
         self.report_coverage(&stored, CoverageUpdate::Opened(opening));
         self.deliver_journal(&stored, &cursor)?;
         self.backfill(&stored)?;
-        let warns = !gap_warnings(&*self.site.view(), &stored).unwrap().is_empty();
+        let view = self.site.view();
+        let warnings =
+            [gap_warnings, sink_warnings].map(|read| read(&*view, &stored).unwrap()).concat();
+        let (of_erasures, of_gaps): (Vec<_>, Vec<_>) =
+            warnings.iter().partition(|warning| warning.starts_with("erased documents"));
+        for doc in Doc::ALL {
+            let status = self.site.service.documents.status(&call(), FORMATION, doc.key()).await;
+            let sinks = status.ok().and_then(|status| status.value.sinks).unwrap_or_default();
+            let is_named = sinks.iter().any(|sink| sink.state == "retained");
+            self.model.consumer.check_erasure(doc, is_named && !of_erasures.is_empty())?;
+        }
         // A deleted formation's deletions wait for an operator, or for its successor.
         for doc in Doc::ALL.into_iter().filter(|_| self.site.mesh_id().is_some()) {
             let explained =
                 self.site.service.sinks.explain(&call(), SINK, (None, doc.key())).await.ok();
-            let state = explained.map(|mut all| all.value.remove(0).state);
+            let explained = explained.map(|mut all| all.value.remove(0));
+            let is_erased =
+                explained.as_ref().is_some_and(|one| one.reason.as_deref() == Some("erased"));
+            let warns = !if is_erased { &of_erasures } else { &of_gaps }.is_empty();
+            let state = explained.map(|one| one.state);
             self.model.consumer.check_replay(doc, self.site.shown(doc), state.as_deref(), warns)?;
         }
         Ok(())
@@ -101,9 +123,12 @@ impl World {
 
     fn deliver_journal(&mut self, stored: &Sink, cursor: &Cursor) -> Verdict {
         let events = self.events_after(cursor.acknowledged);
-        for one @ JournaledEvent { event, .. } in &events {
-            if stored.filter.matches(&event.app_id, &event.document, event.kind) {
-                self.send(one)?;
+        let erasures = due_erasures(&*self.site.view(), stored).unwrap();
+        for one @ JournaledEvent { sequence, event } in &events {
+            if stored.filter.matches(&event.app_id, &event.document, event.kind)
+                || erasures.contains_key(sequence)
+            {
+                self.send(stored, one)?;
             } else if let Some(doc) = doc_of(event) {
                 self.model.consumer.record_exclusion(doc);
             }
@@ -135,7 +160,7 @@ impl World {
             if stored.filter.matches(&app(), &key, one.event.kind)
                 && gap.is_some_and(|gap| gap.needs_backfill(&head))
             {
-                self.send(&one)?;
+                self.send(stored, &one)?;
             }
         }
         let done = CoverageUpdate::Backfilled { index: backfill.index, position: None, sent: 0 };
@@ -143,14 +168,33 @@ impl World {
         Ok(())
     }
 
-    fn send(&mut self, JournaledEvent { sequence, event }: &JournaledEvent) -> Verdict {
+    fn send(
+        &mut self,
+        stored: &Sink,
+        JournaledEvent { sequence, event }: &JournaledEvent,
+    ) -> Verdict {
         let Some(doc) = doc_of(event) else { return Ok(()) };
         let document_sequence = event.document_sequence;
         let after = serials(after(event)).pop();
         after
             .into_iter()
             .try_for_each(|serial| self.model.check_visible(doc, serial, "the sink"))?;
-        self.model.consumer.receive(Delivery { sequence: *sequence, document_sequence, doc, after })
+        // Every other write stands for content that a redaction can't parse.
+        let is_withheld = redacts(stored) && after.is_some_and(|serial| serial % 2 == 0);
+        if is_withheld {
+            let entry = WithheldContent::new(app(), event.document.clone(), *sequence, None);
+            self.report_coverage(stored, CoverageUpdate::Withheld(vec![entry]));
+        }
+        let is_erasure = event.deletion_reason() == Some(DeletionReason::Erased);
+        let sequence = *sequence;
+        self.model.consumer.receive(Delivery {
+            sequence,
+            document_sequence,
+            doc,
+            after,
+            is_erasure,
+            is_withheld,
+        })
     }
 
     fn report_coverage(&self, stored: &Sink, update: CoverageUpdate) {

@@ -159,6 +159,24 @@ fn responses_last_in_rare_sequences() {
 }
 
 #[test]
+fn erasures_and_withheld_content_are_reported_after_every_change_of_the_sink() {
+    use self::Step::*;
+    use self::steps::Doc::Note;
+    let narrow = SetFilter { is_narrow: true };
+    let redact = SetOutput { is_elsewhere: false, redacts: true };
+    let leave = SetOutput { is_elsewhere: true, redacts: false };
+    let pause = SetSink { is_enabled: false };
+    let changes = [narrow, redact, leave, pause, Write(Note), Backfill, FailOver, DeleteFormation];
+    let end = [SetSink { is_enabled: true }, SetFilter { is_narrow: false }, Backfill];
+    for first in changes {
+        for second in changes {
+            let steps = [&[Write(Note), first, second, Erase(Note)][..], &end].concat();
+            assert_eq!(run(&steps, &Mutex::default()), Ok(()), "{first:?}, {second:?}");
+        }
+    }
+}
+
+#[test]
 fn responses_last_on_every_path_to_an_older_state() {
     use self::Step::*;
     use self::steps::Doc::Order;

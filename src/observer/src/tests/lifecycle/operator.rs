@@ -212,7 +212,10 @@ impl World {
         let shown = self.site.shown(doc);
         let is_stored = !self.journaled(doc).is_empty();
         match self.site.service.documents.erase(&call(), FORMATION, doc.key()).await {
-            Ok(_) => self.model.erase(doc, shown),
+            Ok(_) => {
+                self.model.erase(doc, shown);
+                self.model.consumer.record_erasure(doc);
+            }
             Err(error) => {
                 require(shown.is_none() && !is_stored, 1, || {
                     format!("{doc:?} can't be erased: {error}")
