@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-/// Returns a line with the name, version and features of each third-party package that these arguments of Cargo select.
+/// Returns a line with the name, version and features of each shared package that these arguments of Cargo select.
 fn packages(arguments: &str) -> BTreeSet<String> {
     let package = std::env::var_os("CARGO_MANIFEST_DIR").expect("Cargo runs the test");
     let script = format!(
@@ -15,7 +15,11 @@ fn packages(arguments: &str) -> BTreeSet<String> {
     let output = shell.output().expect("the shell runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let tree = String::from_utf8(output.stdout).expect("the tree is text");
-    let lines = tree.lines().filter(|line| !line.is_empty() && !line.starts_with("peat-gateway"));
+    let is_shared = |line: &&str| {
+        // Almost every crate depends on this one, so it must not be compiled twice either.
+        line.starts_with("peat-gateway-crypto ") || !line.starts_with("peat-gateway")
+    };
+    let lines = tree.lines().filter(|line| !line.is_empty()).filter(is_shared);
     lines.map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
 }
 

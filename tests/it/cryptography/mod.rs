@@ -1,5 +1,7 @@
 //! `docs/reference/cryptography.md` and the exception for `rsa` in `.cargo/deny.toml` stay true.
 
+mod boundary;
+
 use std::collections::BTreeSet;
 use std::process::Command;
 
@@ -47,6 +49,24 @@ fn output(program: &str, arguments: &str) -> String {
     String::from_utf8(output.stdout).expect("UTF-8")
 }
 
+/// Returns Cargo's description of every package, with all features.
+fn metadata() -> Value {
+    let metadata = output(
+        env!("CARGO"),
+        "metadata --locked --all-features --format-version 1 --filter-platform host-tuple",
+    );
+    serde_json::from_str(&metadata).expect("JSON")
+}
+
+/// Whether this is a third-party package that describes itself as cryptographic.
+fn is_cryptographic(package: &Value) -> bool {
+    let about =
+        ["name", "description", "keywords", "categories"].map(|field| package[field].to_string());
+    let about = about.concat().to_lowercase();
+    let is_unrelated = UNRELATED.iter().any(|name| package["name"] == *name);
+    !package["source"].is_null() && !is_unrelated && WORDS.iter().any(|word| about.contains(word))
+}
+
 #[test]
 fn every_cryptographic_dependency_has_a_row() {
     let tree = output(
@@ -54,21 +74,10 @@ fn every_cryptographic_dependency_has_a_row() {
         "tree --locked --all-features --package peat-gateway --edges normal,no-proc-macro --prefix none",
     );
     let linked: BTreeSet<_> = tree.lines().filter_map(|line| line.split(' ').next()).collect();
-    let metadata = output(
-        env!("CARGO"),
-        "metadata --locked --all-features --format-version 1 --filter-platform host-tuple",
-    );
-    let metadata: Value = serde_json::from_str(&metadata).expect("JSON");
-    let is_cryptographic = |package: &&Value| {
-        let about = ["name", "description", "keywords", "categories"]
-            .map(|field| package[field].to_string());
-        let about = about.concat().to_lowercase();
-        !package["source"].is_null() && WORDS.iter().any(|word| about.contains(word))
-    };
+    let metadata = metadata();
     let packages = metadata["packages"].as_array().expect("packages").iter();
-    let names = packages.filter(is_cryptographic).filter_map(|package| package["name"].as_str());
-    let names: BTreeSet<_> =
-        names.filter(|name| linked.contains(name) && !UNRELATED.contains(name)).collect();
+    let names = packages.filter(|one| is_cryptographic(one)).filter_map(|one| one["name"].as_str());
+    let names: BTreeSet<_> = names.filter(|name| linked.contains(name)).collect();
     assert!(["ring", "rsa", "blake3"].iter().all(|name| names.contains(name)), "{names:?}");
 
     let page =
