@@ -1,5 +1,5 @@
 //! Logs to stderr, as human-readable text or as JSON for collectors. Secrets never reach this module, because
-//! types that hold one redact it in `Debug`.
+//! types that hold one redact it in `Debug`. URLs are the exception, so each line loses their queries and user information.
 //!
 //! If the log's disk is full, or its reader has exited or stalled, lines are dropped and the node keeps
 //! running.
@@ -10,6 +10,7 @@ use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use peat_gateway_host::internal::redact_urls;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use thiserror::Error;
 use tracing_subscriber::EnvFilter;
@@ -26,6 +27,17 @@ const STALL_NS: i64 = 100_000_000;
 
 /// Added to a filter that doesn't name iroh, which warns every minute about each connection without NAT traversal.
 const QUIET_TARGETS: &str = ",iroh::socket::remote_map=off";
+/// Client libraries that log their servers' responses. Each is silent unless the filter names it.
+const CLIENT_TARGETS: [&str; 8] = [
+    "async_nats",
+    "aws_",
+    "librdkafka",
+    "object_store",
+    "opentelemetry-otlp",
+    "rdkafka",
+    "redis",
+    "tokio_postgres",
+];
 /// Modules that once logged as `peat_gateway::MODULE`, with their current targets. Existing filters still name them.
 const MOVED_TARGETS: [(&str, &str); 8] = [
     ("api", "peat_gateway_api"),
@@ -50,12 +62,12 @@ pub struct TelemetryError(String);
 pub fn start(log: &Log) -> Result<(), TelemetryError> {
     let quiet = if log.filter.contains("iroh") { "" } else { QUIET_TARGETS };
     let filter = EnvFilter::builder()
-        .parse(with_moved_targets(&log.filter) + quiet)
+        .parse(with_moved_targets(&log.filter) + quiet + &silenced_clients(&log.filter))
         .map_err(|error| TelemetryError(error.to_string()))?;
     let warn = LevelFilter::WARN.into_level().expect("only `OFF` has no level");
     let is_json = log.format == "json";
-    let stderr = move || WithTraceId { output: Lossy(io::stderr().lock()), is_json };
-    let recorder = move || WithTraceId { output: Recorder, is_json };
+    let stderr = move || Redacting(WithTraceId { output: Lossy(io::stderr().lock()), is_json });
+    let recorder = move || Redacting(WithTraceId { output: Recorder, is_json });
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(stderr.and(recorder.with_max_level(warn)))
@@ -84,6 +96,27 @@ fn with_moved_targets(filter: &str) -> String {
         filter
     } else {
         split.fold(filter.clone(), |all, rest| format!("{all},peat_gateway_auth{rest}"))
+    }
+}
+
+/// Returns the directives that turn off the [`CLIENT_TARGETS`] that `filter` doesn't name.
+fn silenced_clients(filter: &str) -> String {
+    let is_named = |target: &str| filter.split(',').any(|one| one.starts_with(target));
+    let unnamed = CLIENT_TARGETS.into_iter().filter(|target| !is_named(target));
+    unnamed.flat_map(|target| [",", target, "=off"]).collect()
+}
+
+/// Redacts the URLs in a line. The logger writes each event in one call.
+struct Redacting<W>(W);
+
+impl<W: Write> Write for Redacting<W> {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        self.0.write_all(redact_urls(&String::from_utf8_lossy(line)).as_bytes())?;
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
     }
 }
 

@@ -6,5 +6,6 @@ pub use crate::missing_feature::missing_feature;
 pub use crate::problems::details::{Details, INVALID_CERTIFICATES};
 pub use crate::problems::diagnosis::Diagnosis;
 pub use crate::problems::kind::{Guide, kinds};
+pub use crate::redaction::{redact_urls, summarize};
 #[cfg(feature = "test-support")]
 pub use crate::virtual_clock::VirtualClock;

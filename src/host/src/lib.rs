@@ -20,6 +20,7 @@ pub mod periodic;
 pub mod priority;
 pub mod private_file;
 pub mod problems;
+mod redaction;
 pub mod saved_text;
 pub mod secret;
 pub mod signals;

@@ -4,12 +4,13 @@ use std::io;
 use std::path::PathBuf;
 
 use async_nats::jetstream::context::RequestError;
+use peat_gateway_cdc::sinks::NatsConnection;
 use peat_gateway_cluster::ProposeError;
 use peat_gateway_state::{ReadError, Rejection};
 
 /// Why commands can't be consumed.
 ///
-/// The NATS client's errors include their own causes in their messages, so they aren't sources here.
+/// The NATS client's errors include the server's text, so they are summarized and aren't sources here.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(transparent)]
@@ -20,10 +21,11 @@ pub(crate) enum Error {
     Rejected(Rejection),
     #[error("could not read {}", path.display())]
     Credentials { path: PathBuf, source: io::Error },
-    #[error("could not {action}: {cause}")]
+    #[error("could not {action}: {}", NatsConnection::summarize(.cause))]
     Nats { action: String, cause: async_nats::Error },
     #[error(
-        "could not reach the stream {name}: {cause}; check that JetStream is enabled for the account"
+        "could not reach the stream {name}: {}; check that JetStream is enabled for the account",
+        NatsConnection::summarize(.cause)
     )]
     StreamUnreachable { name: String, cause: RequestError },
     #[error("the stream {name} was deleted, along with any commands in it; creating it again")]

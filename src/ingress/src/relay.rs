@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use async_nats::header::{IntoHeaderName, NATS_MESSAGE_ID};
 use async_nats::{HeaderMap, Message, Subscriber};
 use futures_util::StreamExt;
+use peat_gateway_cdc::sinks::NatsConnection;
 use peat_gateway_state::command::IngressUpdate;
 use serde_json::json;
 
@@ -161,6 +162,7 @@ async fn store(worker: &Worker, message: &Message) -> Result<(), Error> {
             json!({"status": "duplicate", "message_id": id, "stream_sequence": ack.sequence})
         }
         Some(Err(error)) => {
+            let error = NatsConnection::summarize(&error);
             tracing::warn!(org = %worker.org, %error, "failed to store a command in the stream");
             let detail = format!(
                 "the stream didn't confirm the command: {error}; send it again with the same Nats-Msg-Id"

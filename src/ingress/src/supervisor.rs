@@ -188,6 +188,7 @@ async fn forget(ingress: &Ingress, connection: &NatsConnection, org: &OrgId) {
     if let Err(error) =
         jetstream.delete_consumer_from_stream(&name, &ingress.settings.stream_name).await
     {
+        let error = NatsConnection::summarize(&error);
         tracing::debug!(%error, consumer = name, "failed to delete a consumer");
     }
     drop(ingress.metrics.pending.remove_label_values(&[org.as_str()]));

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use aws_sdk_kms::config::{Credentials, ProvideCredentials as _};
-use peat_gateway_host::causes::chain;
 use tokio::sync::Mutex;
 
 use super::aws_config;
+use super::kms::aws_error_summary;
 
 /// Temporary credentials are renewed this long before they expire.
 const RENEWAL_MARGIN: Duration = Duration::from_secs(5 * 60);
@@ -47,7 +47,8 @@ impl AwsIdentity {
         }
         let config = Box::pin(aws_config(self.region.clone())).await;
         let provider = config.credentials_provider().ok_or("no provider")?;
-        let loaded = provider.provide_credentials().await.map_err(|error| chain(&error))?;
+        let loaded =
+            provider.provide_credentials().await.map_err(|error| aws_error_summary(&error))?;
         *current = Some(Cached { credentials: loaded.clone(), loaded_at: Some(Instant::now()) });
         Ok(loaded)
     }

@@ -20,7 +20,9 @@ use aws_smithy_http_client::tls::{self, rustls_provider::CryptoMode};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_crypto::internal::tls::{BACKEND, Backend};
+use peat_gateway_host::causes::chain;
 use peat_gateway_host::environment::{Environment, Process};
+use peat_gateway_host::internal::summarize;
 use peat_gateway_net::internal::aws_ca_bundle;
 use peat_gateway_net::proxy;
 use tokio::sync::OnceCell;
@@ -37,6 +39,33 @@ const DENIED: [&str; 5] = [
     "KMSInvalidStateException",
     "NotFoundException",
     "InvalidKeyUsageException",
+];
+
+/// The other errors of AWS KMS, and those of the sources of credentials, that may be logged.
+const KNOWN_ERRORS: &[&str] = &[
+    "AccessDenied",
+    "DependencyTimeoutException",
+    "ExpiredToken",
+    "ExpiredTokenException",
+    "IDPCommunicationError",
+    "IncompleteSignature",
+    "InvalidArnException",
+    "InvalidClientTokenId",
+    "InvalidIdentityToken",
+    "InvalidSignatureException",
+    "KeyUnavailableException",
+    "KMSInternalException",
+    "RegionDisabledException",
+    "ServiceUnavailable",
+    "ThrottlingException",
+    "UnrecognizedClientException",
+    "ValidationException",
+    "no credentials found",
+    "no providers in chain provided credentials",
+    "no such file or directory",
+    "not enabled",
+    "not properly configured",
+    "timeout",
 ];
 
 /// A key in AWS KMS.
@@ -191,21 +220,20 @@ fn wrapped(ciphertext: Option<Blob>) -> Result<Vec<u8>, ProviderError> {
     ciphertext.map(Blob::into_inner).ok_or_else(none)
 }
 
+/// Describes an error of the SDK, whose causes may quote a response.
+pub(super) fn aws_error_summary(error: &dyn std::error::Error) -> String {
+    format!("{error}: {}", summarize(&chain(error), KNOWN_ERRORS))
+}
+
 fn unavailable<E, R>(error: &SdkError<E, R>) -> ProviderError
 where
     E: ProvideErrorMetadata + std::error::Error + 'static,
     R: std::fmt::Debug + 'static,
 {
-    let reason = match (error.code(), error.message()) {
-        (Some(code), Some(message)) => format!("{code}: {message}"),
-        (Some(code), None) => code.to_owned(),
-        _ => {
-            let mut cause: &dyn std::error::Error = error;
-            while let Some(next) = cause.source() {
-                cause = next;
-            }
-            cause.to_string()
-        }
+    let reason = match error.code() {
+        Some(code) if DENIED.contains(&code) => code.to_owned(),
+        Some(code) => summarize(code, KNOWN_ERRORS),
+        None => aws_error_summary(error),
     };
     match error.code() {
         Some(code) if DENIED.contains(&code) => ProviderError::Denied(reason),

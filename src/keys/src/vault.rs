@@ -10,6 +10,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use peat_gateway_host::internal::summarize;
 use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
 use peat_gateway_host::pem;
 use peat_gateway_host::saved_text::decode;
@@ -36,6 +37,33 @@ const SYNC_RETRY_DELAY: Duration = Duration::from_millis(100);
 const RELOGIN_COOLDOWN: Duration = Duration::from_secs(5 * 60);
 /// The Transit engine's message for a deleted key.
 const NO_SUCH_KEY: &str = "encryption key not found";
+/// The errors that may be logged. Any other is in the server's audit log.
+const KNOWN_ERRORS: &[&str] = &[
+    NO_SUCH_KEY,
+    "disallowed by policy",
+    "invalid audience",
+    "invalid ciphertext",
+    "invalid issuer",
+    "invalid role ID",
+    "invalid role name",
+    "invalid role or secret ID",
+    "invalid secret ID",
+    "invalid token",
+    "message authentication failed",
+    "missing 'context'",
+    "missing client token",
+    "namespace not authorized",
+    "namespace not found",
+    "no handler for route",
+    "permission denied",
+    "rate limit quota exceeded",
+    "service account name not authorized",
+    "token is expired",
+    "unsupported operation",
+    "unsupported path",
+    "Vault is not initialized",
+    "Vault is sealed",
+];
 
 /// The server's address and this node's authentication settings.
 pub struct VaultSettings {
@@ -189,7 +217,7 @@ struct ErrorResponse {
     errors: Vec<String>,
 }
 
-/// A decoded response, or the status and message of an error response.
+/// A decoded response, or the status and a summary of an error response.
 type VaultResult<T> = Result<T, (StatusCode, String)>;
 
 impl Session {
@@ -411,7 +439,10 @@ impl Vault {
         }
         let reasons = serde_json::from_slice::<ErrorResponse>(&bytes).map(|parsed| parsed.errors);
         let reasons = reasons.unwrap_or_default().join("; ");
-        Ok(Err((status, format!("{path}: {status} {}", reasons.trim()).trim_end().to_owned())))
+        if reasons.is_empty() {
+            return Ok(Err((status, format!("{path}: {status}"))));
+        }
+        Ok(Err((status, format!("{path}: {status}: {}", summarize(&reasons, KNOWN_ERRORS)))))
     }
 }
 

@@ -1,10 +1,73 @@
 //! Takes a server's error apart. `object_store` exposes the status and the body only as text.
 
+use std::fmt;
+
 use object_store::client::{HttpError, HttpErrorKind};
 use peat_gateway_host::causes::chain;
+use peat_gateway_host::internal::summarize;
+use reqwest::StatusCode;
 
 /// Maximum number of characters that are kept of a server's message.
 const MESSAGE_CHARACTERS_MAX: usize = 400;
+
+/// The error codes that may be logged.
+const KNOWN_CODES: &[&str] = &[
+    "AccessDenied",
+    "AccountProblem",
+    "AllAccessDisabled",
+    "AuthorizationHeaderMalformed",
+    "BadDigest",
+    "EntityTooLarge",
+    "EntityTooSmall",
+    "ExpiredToken",
+    "InternalError",
+    "InvalidAccessKeyId",
+    "InvalidArgument",
+    "InvalidBucketName",
+    "InvalidObjectState",
+    "InvalidPart",
+    "InvalidRequest",
+    "InvalidToken",
+    "KeyTooLongError",
+    "KMS.DisabledException",
+    "KMS.NotFoundException",
+    "KMS.ThrottlingException",
+    "MethodNotAllowed",
+    "MissingContentMD5",
+    "NoSuchBucket",
+    "NoSuchKey",
+    "NoSuchUpload",
+    "NotImplemented",
+    "PermanentRedirect",
+    "QuotaExceeded",
+    "RequestTimeout",
+    "RequestTimeTooSkewed",
+    "ServiceUnavailable",
+    "SignatureDoesNotMatch",
+    "SlowDown",
+    "TokenRefreshRequired",
+    "XMinioStorageFull",
+];
+/// The library's errors about a response without an error status that may be logged.
+const KNOWN_ERRORS: &[&str] = &[
+    "invalid list response",
+    "invalid multipart response",
+    "missing from response",
+    "received redirect",
+];
+
+/// The node has no credentials to sign a request with.
+#[derive(Debug)]
+pub(crate) struct NoCredentials(pub(crate) String);
+
+impl fmt::Display for NoCredentials {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let remedy = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use an IAM role";
+        write!(formatter, "could not load AWS credentials: {}; {remedy}", self.0)
+    }
+}
+
+impl std::error::Error for NoCredentials {}
 
 /// Why a request failed, as far as that decides the remedy or the retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,9 +103,9 @@ pub enum Cause {
 pub struct Error {
     /// What went wrong.
     pub cause: Cause,
-    /// S3's error code, or else the status or the transport's error.
+    /// A well-known error code, or else the status or the transport's error. It has no text from the server.
     pub summary: String,
-    /// The server's own words, without the credentials.
+    /// The server's own words, without the credentials. Never logged.
     pub message: Option<String>,
     /// The HTTP status, if there was a response.
     pub status: Option<u16>,
@@ -53,14 +116,21 @@ pub struct Error {
 impl Error {
     pub(crate) fn new(error: &object_store::Error, secrets: &[&str]) -> Self {
         let first = error as &dyn std::error::Error;
-        let mut causes = std::iter::successors(Some(first), |&cause| cause.source());
-        match causes.find_map(|cause| cause.downcast_ref::<HttpError>()) {
+        let causes = || std::iter::successors(Some(first), |&cause| cause.source());
+        if let Some(error) = causes().find_map(|cause| cause.downcast_ref::<NoCredentials>()) {
+            return Self::without_response(Cause::Other, error.to_string());
+        }
+        match causes().find_map(|cause| cause.downcast_ref::<HttpError>()) {
             Some(error) if error.kind() == HttpErrorKind::Connect => {
-                Self { cause: Cause::Unreachable, ..Self::parse(&chain(error), secrets) }
+                Self::without_response(Cause::Unreachable, chain(error))
             }
-            Some(error) => Self::parse(&chain(error), secrets),
+            Some(error) => Self::without_response(Cause::Other, chain(error)),
             None => Self::parse(&error.to_string(), secrets),
         }
+    }
+
+    fn without_response(cause: Cause, summary: String) -> Self {
+        Self { cause, summary, message: None, status: None, retry_after: None }
     }
 
     fn parse(text: &str, secrets: &[&str]) -> Self {
@@ -72,8 +142,7 @@ impl Error {
         };
         // The library's text starts with the object's path and URL, which would crowd out the cause.
         let response = text.split_once("status code: ").map(|(_, response)| response);
-        let (line, body) =
-            response.map_or((text, ""), |all| all.split_once(": ").unwrap_or((all, "")));
+        let body = response.map_or(text, |all| all.split_once(": ").unwrap_or_default().1);
         let status = response.and_then(|all| all.get(..3)?.parse().ok());
         let is_code =
             |code: &&str| code.chars().all(|one| one.is_ascii_alphanumeric() || one == '.');
@@ -102,7 +171,17 @@ impl Error {
             (_, None) if text.contains("Received redirect") => Cause::WrongRegion,
             _ => Cause::Other,
         };
-        Self { cause, summary: clean(code.unwrap_or(line)), message, status, retry_after: None }
+        let known = KNOWN_CODES.iter().find(|known| code == Some(**known));
+        let message = match code.filter(|_| known.is_none()) {
+            Some(code) => Some(clean(&format!("{code} {}", message.unwrap_or_default()))),
+            None => message,
+        };
+        let summary = match (known, status.and_then(|status| StatusCode::from_u16(status).ok())) {
+            (Some(code), _) => (*code).to_owned(),
+            (None, Some(status)) => status.to_string(),
+            (None, None) => summarize(text, KNOWN_ERRORS),
+        };
+        Self { cause, summary, message, status, retry_after: None }
     }
 }
 

@@ -10,6 +10,7 @@ use object_store::{ClientOptions, CredentialProvider};
 use peat_gateway_keys::AwsIdentity;
 use reqwest::header::RETRY_AFTER;
 
+use crate::error::NoCredentials;
 use crate::listing;
 
 /// Cheap to clone.
@@ -65,9 +66,7 @@ impl CredentialProvider for Transport {
 
     async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
         let credentials = self.identity.credentials().await.map_err(|cause| {
-            let remedy = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use an IAM role";
-            let source = format!("could not load AWS credentials: {cause}; {remedy}").into();
-            object_store::Error::Generic { store: "S3", source }
+            object_store::Error::Generic { store: "S3", source: Box::new(NoCredentials(cause)) }
         })?;
         let credential = Arc::new(AwsCredential {
             key_id: credentials.access_key_id().to_owned(),

@@ -77,10 +77,8 @@ fn sinks_and_backups_meet_the_demands_of_a_production_bucket() {
         front.set(Rules { denied: Some((Method::DELETE, ".enc")), ..Rules::default() });
         run(&fixture, "org create third").failed(0);
         let failed = format!("{:?}", run(&fixture, "cluster backups --now"));
-        assert!(
-            failed.contains("was saved, but") && failed.contains("A policy denies this"),
-            "{failed}"
-        );
+        assert!(failed.contains("was saved, but") && failed.contains("AccessDenied"), "{failed}");
+        assert!(!failed.contains("A policy denies this"), "{failed}");
         wait_for("the next backup to be an interval away", TIMEOUT, || {
             let status = run(&fixture, "cluster backups -o json").stdout;
             let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");

@@ -12,6 +12,7 @@ mod canary;
 mod features;
 mod providers;
 mod recorded_cluster;
+mod responses;
 mod search;
 mod tap;
 

@@ -121,7 +121,8 @@ impl Client {
     }
 }
 
-fn describe(s3::Error { cause, summary, message, .. }: s3::Error) -> io::Error {
+/// The error is logged, so it lacks the server's own message.
+fn describe(s3::Error { cause, summary, .. }: s3::Error) -> io::Error {
     let remedy = match cause {
         Cause::NoBucket => "; create the bucket",
         Cause::NoObject => "; check the backup's name, or pass only the prefix",
@@ -137,8 +138,7 @@ fn describe(s3::Error { cause, summary, message, .. }: s3::Error) -> io::Error {
         }
         Cause::Unreachable | Cause::Busy | Cause::NoChecksum | Cause::Other => "",
     };
-    let message = message.map(|message| format!(" ({message})")).unwrap_or_default();
-    io::Error::other(format!("{summary}{message}{remedy}"))
+    io::Error::other(format!("{summary}{remedy}"))
 }
 
 struct Upload<'c> {

@@ -4,7 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use peat_gateway_config::Secret;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use zeroize::Zeroizing;
@@ -15,6 +19,12 @@ pub use peat_gateway_api_types::SecretText;
 
 /// The fields that contain PEM data.
 pub(super) const TLS_FIELDS: [&str; 3] = ["ca", "client_certificate", "client_key"];
+
+/// The characters that a form or a query escapes.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+/// Minimum size in bytes of a path segment or query value that is masked in responses. Masking shorter ones would garble
+/// ordinary words.
+const URL_SECRET_BYTES_MIN: usize = 8;
 
 /// Stored credentials could not be decoded. It has no source, because the parser's message may quote a secret.
 #[derive(Clone, Copy, Debug, Error)]
@@ -102,13 +112,39 @@ impl SinkCredentials {
 
     /// Masks the sink's secrets in a server's response, because some servers echo rejected credentials.
     pub fn redact(&self, response: &str) -> String {
-        let secrets = self.fields().filter(|(field, text)| *field != "user" && !text.is_empty());
-        let mut secrets: Vec<&str> = secrets.map(|(_, text)| text).collect();
+        let mut secrets = self.transmitted_forms();
         // Mask longer secrets first. Masking a short secret inside a longer one would expose the rest.
         secrets.sort_by_key(|text| std::cmp::Reverse(text.len()));
         secrets
-            .into_iter()
+            .iter()
             .fold(response.to_owned(), |response, secret| response.replace(secret, "[hidden]"))
+    }
+
+    /// Returns a copy for [`SinkCredentials::redact`] that also masks what may be secret in a URL.
+    pub(super) fn with_secrets_in(&self, url: Option<&Url>) -> Self {
+        let mut secrets = self.clone();
+        secrets.signing_secrets.extend(url.into_iter().flat_map(secrets_in));
+        secrets
+    }
+
+    /// Returns the secrets in each encoding that a request may have them in.
+    fn transmitted_forms(&self) -> Zeroizing<Vec<String>> {
+        // A user without a password is an API key.
+        let is_secret = |field| field != "user" || self.password.is_none();
+        let secrets = self.fields().filter(|(field, text)| is_secret(*field) && !text.is_empty());
+        let mut forms: Vec<_> =
+            secrets.flat_map(|(_, text)| [text.to_owned(), escaped(text)]).collect();
+        // OAuth escapes both parts of a login before it encodes them. (RFC 6749, 2.3.1)
+        forms.extend(self.basic_token(str::to_owned));
+        forms.extend(self.basic_token(escaped));
+        Zeroizing::new(forms)
+    }
+
+    /// Returns the token for Basic authentication (RFC 7617). Either the user or the password may be missing.
+    pub(super) fn basic_token(&self, escape: fn(&str) -> String) -> Option<String> {
+        let parts = [&self.user, &self.password];
+        let login = parts.map(|part| escape(part.as_ref().map_or("", SecretText::expose)));
+        parts.iter().any(|part| part.is_some()).then(|| STANDARD.encode(login.join(":")))
     }
 
     /// Returns the user and password. Fails if only one of them is set.
@@ -153,6 +189,26 @@ impl SinkCredentials {
             .chain(signing_secrets.iter().map(|text| ("signing_secret", text)))
             .map(|(field, text)| (field, text.expose()))
     }
+}
+
+/// Escapes a value for a form or a query.
+pub(super) fn escaped(text: &str) -> String {
+    utf8_percent_encode(text, ESCAPED).to_string()
+}
+
+/// Returns the parts of a URL that may be secrets, as an error page may repeat them: raw and decoded.
+fn secrets_in(url: &Url) -> impl Iterator<Item = SecretText> {
+    let parts = url.path().split('/').chain(url.query().unwrap_or_default().split(['&', '=']));
+    let decoded = |part| percent_decode_str(part).decode_utf8_lossy().into_owned();
+    parts
+        .filter(|part| part.len() >= URL_SECRET_BYTES_MIN)
+        .flat_map(move |part| [part.to_owned(), decoded(part)])
+        .chain(
+            url.query_pairs()
+                .map(|(_, value)| value.into_owned())
+                .filter(|value| value.len() >= URL_SECRET_BYTES_MIN),
+        )
+        .map(SecretText::new)
 }
 
 /// Rejects a token that was pasted with surrounding quotes or with its variable name.

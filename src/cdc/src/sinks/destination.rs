@@ -8,12 +8,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use peat_gateway_host::internal::redact_urls;
 use peat_gateway_state::command::RepairFrom;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
 use peat_gateway_state::internal::with_response;
 use peat_gateway_state::record::{JournalEvent, ResponseHeader};
 use thiserror::Error;
 use tokio::sync::mpsc;
+
+use super::credentials::SinkCredentials;
 
 /// Timeout for connecting to a server, including DNS resolution and the TLS handshake.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -126,7 +129,7 @@ impl FailureClass {
 pub struct Failure {
     /// Whether the failure is specific to these events or affects the whole destination.
     pub(crate) class: FailureClass,
-    /// The cause, for operators and the log. Contains neither secrets nor content.
+    /// The cause, for operators and the log. Contains no secrets, no content and no text from a server.
     pub(crate) reason: String,
     /// The destination's own words, which may quote the events. Never logged.
     pub(crate) response: Option<Response>,
@@ -205,6 +208,13 @@ impl Failure {
     /// Adds the destination's own words.
     pub(crate) fn with_response(self, response: String) -> Self {
         Self { response: Some(Response(response)), ..self }
+    }
+
+    /// Masks the secrets that the response repeats, and the queries of URLs.
+    pub(super) fn masked(self, secrets: &SinkCredentials) -> Self {
+        let reason = redact_urls(&self.reason).into_owned();
+        let response = self.response.map(|Response(text)| Response(secrets.redact(&text)));
+        Self { reason, response, ..self }
     }
 
     /// Returns the reason and the response, for storage. Only callers who may read documents get to see all of it.

@@ -26,6 +26,7 @@ pub(crate) mod file;
 mod invalid;
 mod kafka;
 mod kind;
+mod masking;
 mod nats;
 mod outbound;
 mod postgres;
@@ -153,7 +154,8 @@ impl SinkType {
     pub fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         // Some client libraries use the process-wide crypto provider. It may already be installed.
         peat_gateway_crypto::internal::tls::install_provider();
-        self.client().map_err(missing_feature)?.open(context)
+        let destination = self.client().map_err(missing_feature)?.open(context)?;
+        Ok(masking::masked(destination, context.credentials.clone()))
     }
 
     /// Whether the destination receives whole documents with any payload, so that it needs no earlier patches.

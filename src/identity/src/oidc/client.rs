@@ -118,15 +118,13 @@ impl Checker {
             Method::Post => client.set_client_secret(secret()).set_auth_type(AuthType::RequestBody),
         };
         let mut transport = Transport::new(&self.fetcher, url, expected);
-        let assertion = self.assertion(method, metadata, url)?;
-        if let Some(assertion) = &assertion {
+        if let Some(assertion) = self.assertion(method, metadata, url)? {
             transport.parameters.push(("client_assertion_type", ASSERTION_TYPE.to_owned()));
-            transport.parameters.push(("client_assertion", assertion.clone()));
+            transport.parameters.push(("client_assertion", assertion));
         }
         if method == Method::BasicWithClientId {
             transport.parameters.push(("client_id", self.settings.client_id.clone()));
         }
-        transport.redacted = assertion.map(Into::into).or_else(|| self.secret.clone());
         Ok((client, transport))
     }
 

@@ -162,9 +162,14 @@ impl Discovery {
         let url = format!("{issuer}/.well-known/openid-configuration");
         let metadata: Metadata = self.document(&url, "a discovery document").await?;
         if !self.settings.is_issuer(&metadata.issuer) {
+            let is_url = reqwest::Url::parse(&metadata.issuer).is_ok_and(|url| url.has_host());
+            let reported = if is_url {
+                format!("the issuer {}", quoted(&metadata.issuer))
+            } else {
+                "an invalid issuer".to_owned()
+            };
             return Err(Error::Misconfigured(format!(
-                "the provider at {issuer} reports the issuer {}: issuer_url must match the provider's own issuer",
-                quoted(&metadata.issuer)
+                "the provider at {issuer} reports {reported}: issuer_url must match the provider's own issuer"
             )).into());
         }
         let url = endpoint(Some(&metadata.jwks_uri), "keys")?;

@@ -43,13 +43,11 @@ impl Checker {
         let response = client.exchange_refresh_token(&token).request_async(&transport).await;
         let response = response.map_err(|error| {
             let code = match transport.error(error) {
-                // The description is omitted, because some providers quote the token in it.
-                RequestError::Rejected { code, .. } => code,
+                RequestError::Rejected { code } => code,
                 RequestError::Failed(error) => return error,
             };
-            let shown = super::quote::quoted(&code.replace(refresh_token, "…"));
-            let why = format!("the provider rejected the session's refresh token with {shown}");
-            match code.as_str() {
+            let why = format!("the provider rejected the session's refresh token with {code}");
+            match code {
                 // Dex reports a revoked token as `invalid_request`, and Ory as `token_inactive`.
                 "invalid_grant"
                 | "invalid_token"

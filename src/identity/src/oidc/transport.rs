@@ -8,10 +8,33 @@ use reqwest::header::AUTHORIZATION;
 use reqwest::{Method, StatusCode};
 
 use super::discovery::RESPONSE_BYTES_MAX;
-use super::quote::quoted;
 use super::responses::Expected;
 use super::token::text;
 use crate::{Claims, Error, Fetcher};
+
+/// The error codes of RFC 6749, 6750, 7009, 8628 and 8707, of OpenID Connect, and of Ory.
+const KNOWN_CODES: &[&str] = &[
+    "access_denied",
+    "authorization_pending",
+    "consent_required",
+    "expired_token",
+    "insufficient_scope",
+    "interaction_required",
+    "invalid_client",
+    "invalid_grant",
+    "invalid_request",
+    "invalid_scope",
+    "invalid_target",
+    "invalid_token",
+    "login_required",
+    "server_error",
+    "slow_down",
+    "temporarily_unavailable",
+    "token_inactive",
+    "unauthorized_client",
+    "unsupported_grant_type",
+    "unsupported_token_type",
+];
 
 /// Sends one request to one of a provider's endpoints.
 ///
@@ -23,23 +46,21 @@ pub(super) struct Transport {
     expected: Expected,
     /// Form parameters for the ways of authenticating the client that the library lacks.
     pub(super) parameters: Vec<(&'static str, String)>,
-    /// The client's credential. A provider may echo it in an error, which unauthenticated callers get to see.
-    pub(super) redacted: Option<zeroize::Zeroizing<String>>,
 }
 
 /// Why a request didn't succeed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RequestError {
     /// The provider sent an error response (RFC 6749 §5.2).
-    #[error("{code}: {description}")]
-    Rejected { code: String, description: String },
+    #[error("{code}")]
+    Rejected { code: &'static str },
     #[error(transparent)]
     Failed(#[from] Error),
 }
 
 impl RequestError {
     pub(super) fn has_code(&self, expected: &str) -> bool {
-        matches!(self, Self::Rejected { code, .. } if code == expected)
+        matches!(self, Self::Rejected { code } if *code == expected)
     }
 
     /// Whether the provider rejected the client, rather than the request.
@@ -53,13 +74,12 @@ impl From<RequestError> for Error {
         if let RequestError::Failed(error) = error {
             return error;
         }
-        let message = quoted(error.to_string().trim_end_matches([':', ' ']));
         if error.rejects_client() {
             Self::Misconfigured(format!(
-                "the provider rejected the gateway with {message}: check client_id, client_secret and the client's flows"
+                "the provider rejected the gateway with {error}: check client_id, client_secret and the client's flows"
             ))
         } else {
-            Self::Refused(format!("the provider returned {message}"))
+            Self::Refused(format!("the provider returned {error}; its log has the details"))
         }
     }
 }
@@ -68,7 +88,7 @@ impl Transport {
     pub(super) fn new(fetcher: &Fetcher, url: &str, expected: Expected) -> Self {
         let fetcher = fetcher.clone();
         let url = url.to_owned();
-        Self { fetcher, url, expected, parameters: Vec::new(), redacted: None }
+        Self { fetcher, url, expected, parameters: Vec::new() }
     }
 
     /// Converts the library's error. Its own messages are dropped, because they can quote tokens.
@@ -111,26 +131,25 @@ impl Transport {
         match (self.expected, serde_json::from_slice::<Claims>(body)) {
             (Expected::UserInfo, Ok(info)) if status == StatusCode::OK => Ok(info),
             // This endpoint's errors need no body (RFC 6750 §3).
-            (Expected::UserInfo, error) => Err(self.rejection(&error.unwrap_or_default())),
+            (Expected::UserInfo, error) => Err(rejection(&error.unwrap_or_default())),
             // Some providers send errors with the status 200.
             (_, Ok(members)) if status.is_success() && !members.contains_key("error") => {
                 Ok(members)
             }
-            (_, Ok(error)) => Err(self.rejection(&error)),
+            (_, Ok(error)) => Err(rejection(&error)),
             (_, Err(_)) => {
                 Err(Error::Misconfigured(format!("{url} returned {status} without JSON")).into())
             }
         }
     }
+}
 
-    fn rejection(&self, response: &Claims) -> RequestError {
-        let [code, description] = ["error", "error_description"].map(|name| {
-            let message = text(response, name).unwrap_or_default();
-            let secret = self.redacted.as_deref();
-            secret.map_or_else(|| message.to_owned(), |secret| message.replace(secret, "…"))
-        });
-        RequestError::Rejected { code, description }
-    }
+/// Keeps only the constants that an error response matches. Its text may repeat the request's credentials, and the
+/// error is logged and shown to unauthenticated callers.
+fn rejection(response: &Claims) -> RequestError {
+    let code = text(response, "error").unwrap_or_default();
+    let code = KNOWN_CODES.iter().copied().find(|known| *known == code);
+    RequestError::Rejected { code: code.unwrap_or("an unrecognized error") }
 }
 
 impl AsyncHttpClient<'_> for Transport {

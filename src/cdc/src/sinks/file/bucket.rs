@@ -10,7 +10,6 @@ use serde_json::json;
 
 use super::config::{self, DEFAULT_REGION};
 use super::partitions::Store;
-use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::outbound::HttpClient;
 use crate::sinks::tls::Tls;
 use crate::sinks::{
@@ -28,8 +27,6 @@ pub(super) struct Bucket {
     folder: String,
     client: HttpClient,
     identity: aws::Identity,
-    /// The secrets to mask in responses.
-    credentials: SinkCredentials,
 }
 
 impl Bucket {
@@ -62,7 +59,7 @@ impl Bucket {
         let bucket = s3::Bucket::new(&settings, client.client.clone(), Arc::clone(&identity.0))
             .map_err(|error| Invalid::new("", format!("could not build the S3 client: {error}")))?;
         let folder = format!("{prefix}/{folder}");
-        Ok(Self { bucket, folder, client, identity, credentials: context.credentials.clone() })
+        Ok(Self { bucket, folder, client, identity })
     }
 
     fn failure(&self, error: s3::Error) -> Failure {
@@ -90,7 +87,7 @@ impl Bucket {
             | Cause::NoChecksum
             | Cause::Other => (Down, ""),
         };
-        let summary = self.credentials.redact(&error.summary);
+        let summary = error.summary;
         let failure = Failure {
             status: error.status,
             retry_after: error
@@ -100,7 +97,7 @@ impl Bucket {
             ..Failure::new(class, format!("could not upload an object: {summary}{remedy}"))
         };
         match error.message {
-            Some(message) => failure.with_response(self.credentials.redact(&message)),
+            Some(message) => failure.with_response(message),
             None => failure,
         }
     }

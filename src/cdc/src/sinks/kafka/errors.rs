@@ -148,7 +148,13 @@ impl Listener {
         if reason.is_empty() {
             return Failure::down(format!("could not {action}: {}", Failure::timeout()));
         }
-        Failure::down(format!("could not {action}: {reason}{}", self.connection_remedy(reason)))
+        let remedy = self.connection_remedy(reason);
+        let (cause, response) = split_response(reason);
+        let failure = Failure::down(format!("could not {action}: {cause}{remedy}"));
+        match response {
+            Some(response) => failure.with_response(response.to_owned()),
+            None => failure,
+        }
     }
 
     /// Returns the failure for a request that returned an error.
@@ -197,7 +203,7 @@ impl ClientContext for Listener {
                 latest.response = response;
             });
         } else if !matches!(level, RDKafkaLogLevel::Debug) {
-            tracing::debug!(facility, line, "Kafka client");
+            tracing::debug!(facility, line = split_response(line).0, "Kafka client");
             // The library only logs a connection that the broker closed, as it does after a protocol mismatch.
             if facility == "FAIL" {
                 let reason = line.split_once("]: ").map_or(line, |(_thread, reason)| reason);
@@ -221,6 +227,16 @@ impl ClientContext for Listener {
 }
 
 impl ConsumerContext for Listener {}
+
+/// Splits a message of the library before the broker's own text, which only a failed authentication has.
+fn split_response(message: &str) -> (&str, Option<&str>) {
+    let response = ["authentication error", "authentication failed"]
+        .into_iter()
+        .filter_map(|marker| Some(message.split_once(marker)?.1.split_once(": ")?.1))
+        .max_by_key(|response| response.len());
+    let cause = response.and_then(|response| message.strip_suffix(response)?.strip_suffix(": "));
+    (cause.unwrap_or(message), response)
+}
 
 /// Extracts `topic [partition]: error` from the debug line about a produce request that a broker failed.
 fn produce_error(line: &str) -> Option<String> {

@@ -14,7 +14,6 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_host::causes::chain;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{StatusCode, Url};
 use serde_json::Value;
@@ -22,7 +21,7 @@ use thiserror::Error;
 use zeroize::Zeroizing;
 
 use super::bearer::{Bearer, set_token};
-use crate::sinks::credentials::SinkCredentials;
+use crate::sinks::credentials::{SinkCredentials, escaped};
 use crate::sinks::outbound::HttpClient;
 use crate::sinks::tls::Tls;
 use crate::sinks::{Failure, Invalid, OpenContext, RESPONSE_TIMEOUT, aws, server_url};
@@ -37,10 +36,6 @@ const LIFETIME_MAX: Duration = Duration::from_secs(24 * 3600);
 const REPLACEMENT_AGE_MIN: Duration = Duration::from_secs(2);
 /// Maximum size of a token endpoint's response. A larger one is a failure.
 const RESPONSE_BYTES_MAX: usize = 256 << 10;
-/// Maximum number of characters of an error that the endpoint describes.
-const EXCERPT_CHARACTERS: usize = 200;
-/// The characters that a form or a query escapes.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A sink's current token, and where the next one comes from.
 pub(super) struct Tokens {
@@ -106,10 +101,7 @@ impl Tokens {
         let issued = match &self.issuer {
             Issuer::OAuth { client, form, credentials } => {
                 let requested = Box::pin(request(client, form, credentials)).await;
-                requested.map_err(|error| {
-                    let cause = credentials.redact(&chain(&error));
-                    Failure::down(format!("could not get a token from {}: {cause}", client.url))
-                })
+                requested.map_err(|error| error.into_failure(&client.url))
             }
             Issuer::Msk { region, identity } => match identity.credentials().await {
                 Ok(credentials) => sign_for_msk(region, credentials, now),
@@ -193,11 +185,21 @@ enum TokenError {
     #[error("the response is larger than {RESPONSE_BYTES_MAX} bytes")]
     TooLarge,
     #[error(
-        "it returned {status} without a token: {excerpt:?}; check the client ID, its secret, the scope and the audience"
+        "it returned {status} without a token; check the client ID, its secret, the scope and the audience"
     )]
-    NoToken { status: StatusCode, excerpt: String },
+    NoToken { status: StatusCode, response: Option<String> },
     #[error("its token has characters that SASL can't carry")]
     InvalidCharacters,
+}
+
+impl TokenError {
+    fn into_failure(self, url: &Url) -> Failure {
+        let failure = Failure::down(format!("could not get a token from {url}: {}", chain(&self)));
+        match self {
+            Self::NoToken { response: Some(response), .. } => failure.with_response(response),
+            _ => failure,
+        }
+    }
 }
 
 /// Requests a token with the client credentials grant. (RFC 6749, 4.4)
@@ -223,12 +225,9 @@ async fn request(
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     let Some(token) = body["access_token"].as_str().filter(|_| response.status().is_success())
     else {
-        let error = body["error_description"]
-            .as_str()
-            .or_else(|| body["error"].as_str())
-            .unwrap_or_default();
-        let excerpt = credentials.redact(error).chars().take(EXCERPT_CHARACTERS).collect();
-        return Err(TokenError::NoToken { status: response.status(), excerpt });
+        let error = body["error_description"].as_str().or_else(|| body["error"].as_str());
+        let status = response.status();
+        return Err(TokenError::NoToken { status, response: error.map(str::to_owned) });
     };
     // Some providers send the number as a string.
     let seconds = body["expires_in"].as_u64().or_else(|| body["expires_in"].as_str()?.parse().ok());
@@ -248,10 +247,6 @@ fn claimed_lifetime(token: &str) -> Option<u64> {
     claims["exp"]
         .as_u64()?
         .checked_sub(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_secs())
-}
-
-fn escaped(text: &str) -> String {
-    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// Returns a presigned request for `kafka-cluster:Connect`, in base64.

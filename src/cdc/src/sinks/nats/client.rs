@@ -179,7 +179,7 @@ impl Destination for NatsDestination {
 }
 
 fn publish_failure(connection: &Connection, error: &PublishError) -> Failure {
-    let mut reason = format!("could not publish: {error}{}", connection.permission_errors());
+    let mut failure = connection.failure("publish", error);
     let response = error.source().and_then(|cause| cause.downcast_ref::<jetstream::Error>());
     let exceeds_stream_limit = response
         .is_some_and(|response| response.error_code() == ErrorCode::STREAM_MESSAGE_EXCEEDS_MAXIMUM);
@@ -189,12 +189,13 @@ fn publish_failure(connection: &Connection, error: &PublishError) -> Failure {
         // The stream may have been deleted, so check it again before the next attempt.
         PublishErrorKind::StreamNotFound => {
             connection.invalidate_stream();
-            reason += "; if the sink's user may not create streams, create one for its subjects";
+            failure.reason +=
+                "; if the sink's user may not create streams, create one for its subjects";
             FailureClass::Down
         }
         PublishErrorKind::BrokenPipe => FailureClass::Down,
         _ if !connection.is_connected() => FailureClass::Down,
         _ => FailureClass::Transient,
     };
-    Failure::new(class, reason)
+    Failure { class, ..failure }
 }

@@ -1,5 +1,6 @@
 //! The connection to a NATS server, the setup of its stream, and the check for lost messages.
 
+use std::fmt::Display;
 use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -15,8 +16,8 @@ use async_nats::{Client, ConnectOptions, Event, ServerError};
 use tokio::sync::watch;
 
 use super::checkpoint::{Mark, Tracker};
-use super::subject;
 use super::target::{ACK_TIMEOUT, LANES, Target};
+use super::{errors, subject};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::destination::CONNECT_TIMEOUT;
 use crate::sinks::tls::Tls;
@@ -97,13 +98,15 @@ impl Connection {
                     }
                     _ => {}
                 }
-                tracing::debug!(%event, "NATS connection");
+                let event = match &event {
+                    Event::ServerError(error) => errors::summary(error),
+                    other => other.to_string(),
+                };
+                tracing::debug!(event, "NATS connection");
                 std::future::ready(())
             })
             .connect(servers);
-        let client = connecting
-            .await
-            .map_err(|error| Failure::down(format!("could not connect: {error}")))?;
+        let client = connecting.await.map_err(|error| errors::failure("connect", error))?;
         let api = domain.map_or_else(|| "$JS.API".to_owned(), |domain| format!("$JS.{domain}.API"));
         let context = ContextBuilder::new()
             .api_prefix(api)
@@ -137,6 +140,11 @@ impl Connection {
             message if message.is_empty() => message,
             message => format!("; the server reported: {message}"),
         }
+    }
+
+    /// Builds the failure for a request. A denied one only times out, so this adds the reported violations.
+    pub(super) fn failure(&self, attempted: &str, error: impl Display) -> Failure {
+        errors::failure(attempted, format_args!("{error}{}", self.permission_errors()))
     }
 
     /// Runs a request whose subject contains `subject`. Returns `None` if the user may not publish to it, and then
@@ -207,12 +215,7 @@ impl Connection {
                     {
                         return lose("no longer exists");
                     }
-                    _ => {
-                        let denials = self.permission_errors();
-                        let reason =
-                            format!("could not look up the stream {name}: {error}{denials}");
-                        return Err(Failure::down(reason));
-                    }
+                    _ => return Err(self.failure(&format!("look up the stream {name}"), &error)),
                 },
             };
             let info = stream.cached_info();
@@ -289,10 +292,11 @@ impl Connection {
                 {
                     self.create_stream(target, name, wanted).await
                 }
-                _ => Err(Failure::down(format!(
-                    "could not look up the stream {name}: {error}{}; behind a leaf node, set the sink's nats.domain",
-                    self.permission_errors()
-                ))),
+                _ => {
+                    let mut failure = self.failure(&format!("look up the stream {name}"), &error);
+                    failure.reason += "; behind a leaf node, set the sink's nats.domain";
+                    Err(failure)
+                }
             },
         }
     }
@@ -334,21 +338,16 @@ impl Connection {
                      yourself: nats stream add {name} --subjects '{wanted}' --storage file --max-bytes 10GB --defaults"
                 )))
             }
-            _ => Err(Failure::down(format!(
-                "could not create the stream {name}: {error}{}",
-                self.permission_errors()
-            ))),
+            _ => Err(self.failure(&format!("create the stream {name}"), &error)),
         }
     }
 
     /// Accepts an existing stream with a different name if it captures all of the sink's subjects.
     async fn accept_stream_of_subject(&self, name: &str, wanted: &str) -> Result<(), Failure> {
         let found = self.context.stream_by_subject(wanted).await;
-        let found =
-            found.map_err(|error| Failure::down(format!("could not find the stream: {error}")))?;
+        let found = found.map_err(|error| self.failure("find the stream", error))?;
         let stream = self.context.get_stream(&found).await;
-        let stream =
-            stream.map_err(|error| Failure::down(format!("could not look up {found}: {error}")))?;
+        let stream = stream.map_err(|error| self.failure(&format!("look up {found}"), error))?;
         let subjects = &stream.cached_info().config.subjects;
         if subjects.iter().any(|pattern| subject::covers(pattern, wanted)) {
             return Ok(());

@@ -10,8 +10,8 @@ use peat_gateway_state::ids::AppId;
 use tokio::sync::mpsc;
 
 use super::connection::{Connection, MESSAGE_GET, STREAM_INFO};
-use super::subject;
 use super::target::Target;
+use super::{errors, subject};
 use crate::sinks::{Failure, Stored, event_log};
 
 /// Part of the subject of requests for the stream that captures a subject.
@@ -68,5 +68,5 @@ fn denied() -> Failure {
 }
 
 fn unreadable(error: impl Display) -> Failure {
-    Failure::down(format!("could not read the stream: {error}"))
+    errors::failure("read the stream", error)
 }

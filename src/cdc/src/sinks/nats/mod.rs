@@ -23,6 +23,8 @@ mod creds_file;
 #[cfg(feature = "nats")]
 mod domains;
 #[cfg(feature = "nats")]
+mod errors;
+#[cfg(feature = "nats")]
 mod inspection;
 #[cfg(feature = "nats")]
 mod shared;

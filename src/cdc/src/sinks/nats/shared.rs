@@ -40,7 +40,7 @@ impl NatsConnection {
             .map_err(|error| error.to_string())?;
         let options = connection::options(&credentials).map_err(|error| error.to_string())?;
         let connection = Connection::connect(&sink.url, domain, options.name(name)).await;
-        connection.map(Self).map_err(|failure| credentials.redact(&failure.reason))
+        connection.map(Self).map_err(|failure| failure.reason)
     }
 
     /// Returns the client for core NATS.
@@ -56,6 +56,14 @@ impl NatsConnection {
     /// Returns a future that resolves the next time the connection is lost.
     pub fn lost(&self) -> impl Future<Output = ()> + use<> {
         self.0.lost()
+    }
+
+    /// Describes an error of the client library without the server's own text, which must not be logged.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn summarize(error: &dyn std::fmt::Display) -> String {
+        super::errors::summary(error)
     }
 
     /// Returns the reported permission violations as a suffix for an error message; empty if there are none.

@@ -24,6 +24,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::config::{PostgresSink, check_ca};
+use super::errors::{response, summary};
 use super::parameters::{Host, Parameters, SslMode};
 use super::verifier::Verifier;
 use crate::sinks::credentials::SinkCredentials;
@@ -101,16 +102,30 @@ impl Connector {
         let hosts = self.in_order(self.parameters.hosts.iter().collect());
         let deadline = Instant::now() + ALL_HOSTS_TIMEOUT;
         let mut errors = Vec::new();
+        let mut responses = Vec::new();
         for (index, host) in hosts.iter().enumerate() {
-            match self.connect_host(host, share(deadline, hosts.len() - index)).await {
+            let end = share(deadline, hosts.len() - index);
+            match self.connect_host(host, end, &mut responses).await {
                 Ok(link) => return Ok(link),
                 Err(error) => errors.push(format!("{host}: {error}")),
             }
         }
-        Err(Failure::down(format!("could not connect to {}", errors.join("; nor to "))))
+        let failure = Failure::down(format!("could not connect to {}", errors.join("; nor to ")));
+        responses.dedup();
+        Err(if responses.is_empty() {
+            failure
+        } else {
+            failure.with_response(responses.join("; "))
+        })
     }
 
-    async fn connect_host(&self, host: &Host, deadline: Instant) -> Result<Link, String> {
+    /// The error lacks the servers' own text, which is added to `responses`.
+    async fn connect_host(
+        &self,
+        host: &Host,
+        deadline: Instant,
+        responses: &mut Vec<String>,
+    ) -> Result<Link, String> {
         let addresses = timeout_at(deadline, resolve(&self.guard, host)).await;
         let addresses = addresses.map_err(|_| "timed out resolving the name")?;
         let addresses = self.in_order(addresses.map_err(|error| chain(&error))?);
@@ -122,7 +137,7 @@ impl Connector {
         for (index, address) in addresses.iter().enumerate() {
             let start = Instant::now();
             let end = share(deadline, addresses.len() - index).min(start + limit);
-            match timeout_at(end, Box::pin(self.connect_address(host, *address))).await {
+            match timeout_at(end, Box::pin(self.connect_address(host, *address, responses))).await {
                 Ok(Ok(link)) => return Ok(link),
                 Ok(Err(error)) => errors.push(error),
                 Err(_) => errors.push(format!(
@@ -135,7 +150,16 @@ impl Connector {
         Err(errors.join("; at another address: "))
     }
 
-    async fn connect_address(&self, host: &Host, address: IpAddr) -> Result<Link, String> {
+    async fn connect_address(
+        &self,
+        host: &Host,
+        address: IpAddr,
+        responses: &mut Vec<String>,
+    ) -> Result<Link, String> {
+        let mut explain = |error: &Error| {
+            responses.extend(response(error));
+            self.explain(error)
+        };
         let (first, fallback) = match self.mode {
             SslMode::Disable => (Encryption::Disable, None),
             SslMode::Allow => (Encryption::Disable, Some((Encryption::Require, "with TLS"))),
@@ -149,18 +173,18 @@ impl Connector {
                 if error.code() != Some(&SqlState::INVALID_PASSWORD) =>
             {
                 self.authenticate(host, address, second).await.map_err(|again| {
-                    let mut errors = vec![self.explain(&error), self.explain(&again)];
+                    let mut errors = vec![explain(&error), explain(&again)];
                     errors.dedup();
                     errors.join(&format!("; {label}: "))
                 })?
             }
-            (Err(error), _) => return Err(self.explain(&error)),
+            (Err(error), _) => return Err(explain(&error)),
         };
         if !self.writes {
             return Ok(link);
         }
         // A standby is never used, even if it is the only server: its lag would look like lost data.
-        if is_read_only(&link.client).await.map_err(|error| error_message(&error))? {
+        if is_read_only(&link.client).await.map_err(|error| explain(&error))? {
             Err("the server is read-only (a standby, or default_transaction_read_only is \
                          on); list the primary among the URL's hosts"
                 .to_owned())
@@ -191,7 +215,7 @@ impl Connector {
 
     /// Returns a connection error's message, with a remedy if the sink's settings are the likely cause.
     fn explain(&self, error: &Error) -> String {
-        let message = error_message(error);
+        let message = summary(error);
         // The client library's own errors have no kinds that callers can match on.
         let remedy = match certificate_error(error) {
             Some(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
@@ -218,13 +242,6 @@ impl Connector {
         };
         format!("{message} ({remedy})")
     }
-}
-
-/// Returns the server's message and hint. The detail is omitted, because it quotes the row.
-pub(super) fn error_message(error: &Error) -> String {
-    let Some(error) = error.as_db_error() else { return chain(error) };
-    let hint = error.hint().map(|hint| format!("; hint: {hint}")).unwrap_or_default();
-    format!("{} (SQLSTATE {}){hint}", error.message(), error.code().code())
 }
 
 fn certificate_error(error: &Error) -> Option<&CertificateError> {

@@ -3,7 +3,8 @@
 use tokio_postgres::SimpleQueryMessage;
 
 use super::config::PostgresSink;
-use super::connector::{Connector, Link, error_message};
+use super::connector::{Connector, Link};
+use super::errors::error_message;
 use crate::sinks::Kind;
 use crate::sinks::credentials::{SecretText, SinkCredentials};
 
@@ -24,7 +25,7 @@ impl PostgresReader {
         sink.normalize(&mut credentials);
         let connector = Connector::for_reading(&sink, &credentials.unwrap_or_default());
         let connector = connector.map_err(|invalid| invalid.why)?;
-        connector.connect().await.map(Self).map_err(|failure| failure.reason)
+        connector.connect().await.map(Self).map_err(|failure| failure.stored_text())
     }
 
     /// Runs statements, and returns their rows as text. NULL becomes the empty string.

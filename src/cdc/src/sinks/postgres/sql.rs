@@ -8,7 +8,8 @@ use tokio_postgres::error::DbError;
 use tokio_postgres::types::{FromSql, ToSql, Type};
 use tokio_postgres::{Error, Row};
 
-use super::connector::{Link, error_message};
+use super::connector::Link;
+use super::errors::{response, sqlstate, summary};
 use crate::sinks::session::with_timeout;
 use crate::sinks::{Failure, FailureClass};
 
@@ -112,20 +113,17 @@ impl Sql {
                 let name =
                     cause.constraint().filter(|_| cause.routine() != Some("exec_stmt_raise"));
                 let name = name.map(|name| format!(", constraint {name}")).unwrap_or_default();
-                format!(" (SQLSTATE {}{name})", cause.code().code())
+                format!(" (SQLSTATE {}{name})", sqlstate(cause))
             }
-            None => format!(": {}", error_message(error)),
+            None => format!(": {}", summary(error)),
         };
         if let Some(remedy) = cause.filter(|_| !is_rejection).and_then(remedy) {
             reason = format!("{reason}; {remedy}");
         }
         let class = if is_rejection { FailureClass::Rejected } else { FailureClass::Down };
         let failure = Failure::new(class, reason).ambiguous(!cause.is_some_and(affects_all_rows));
-        match quoting {
-            Some(cause) => {
-                let words = [Some(cause.message()), cause.hint()].into_iter().flatten();
-                failure.with_response(words.collect::<Vec<_>>().join("; hint: "))
-            }
+        match response(error) {
+            Some(response) => failure.with_response(response),
             None => failure,
         }
     }
@@ -136,7 +134,7 @@ pub(super) fn column<'r, T: FromSql<'r>>(row: &'r Row, index: usize) -> Result<T
     row.try_get(index).map_err(|error| {
         Failure::down(format!(
             "could not read a result: {}; give the columns the types in tables.sql",
-            error_message(&error)
+            summary(&error)
         ))
     })
 }

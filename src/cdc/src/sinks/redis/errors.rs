@@ -1,12 +1,50 @@
 //! Describes the errors of Redis servers, each with its remedy.
 
+use peat_gateway_host::internal::summarize;
 use redis::{ErrorKind, RedisError};
 
 use super::RedisSink;
 use crate::sinks::Failure;
 
+/// The errors that may be logged.
+const KNOWN_ERRORS: &[&str] = &[
+    "ASK",
+    "BUSY",
+    "CLUSTERDOWN",
+    "LOADING",
+    "MASTERDOWN",
+    "MISCONF",
+    "MOVED",
+    "NOAUTH",
+    "NOPERM",
+    "NOREPLICAS",
+    "OOM",
+    "READONLY",
+    "TRYAGAIN",
+    "WRONGPASS",
+    "WRONGTYPE",
+    "authentication failed",
+    "cluster support disabled",
+    "DB index is out of range",
+    "max number of clients reached",
+    "no permissions",
+    "protocol error",
+    "unknown command",
+    "without any password configured",
+];
+
+/// Describes an error without the server's own text.
+pub(super) fn summary(error: &RedisError) -> String {
+    if is_local(error) { error.to_string() } else { summarize(&describe(error), KNOWN_ERRORS) }
+}
+
+/// Whether the error comes from this node's socket. The cluster client also reports responses as I/O errors.
+fn is_local(error: &RedisError) -> bool {
+    error.is_io_error() && error.detail().is_none()
+}
+
 /// Returns an error as the server sent it.
-pub(super) fn describe(error: &RedisError) -> String {
+fn describe(error: &RedisError) -> String {
     match (error.code(), error.detail()) {
         (Some(code), Some(detail)) => {
             // The server appends the location in the script, which means nothing to an operator.
@@ -40,8 +78,10 @@ pub(super) fn failure(attempted: &str, error: &RedisError, sink: &RedisSink) -> 
     // The server repeats the arguments of a command that it doesn't know, which are the events.
     let message = message.split(", with args").next().unwrap_or_default().trim_end_matches('.');
     // A server closes the connection if a request exceeds one of its limits.
-    Failure::down(format!("could not {attempted}: {message}{}", remedy.unwrap_or_default()))
-        .ambiguous(error.is_io_error() || message.contains("Protocol error"))
+    let is_ambiguous = error.is_io_error() || message.contains("Protocol error");
+    let reason = format!("could not {attempted}: {}{}", summary(error), remedy.unwrap_or_default());
+    let failure = Failure::down(reason).ambiguous(is_ambiguous);
+    if is_local(error) { failure } else { failure.with_response(message.to_owned()) }
 }
 
 fn remedy(error: &RedisError, message: &str, sink: &RedisSink) -> Option<String> {

@@ -117,12 +117,12 @@ enum SentinelError {
     MonitorsOthers(Vec<String>),
     #[error(
         "{}; if the sentinels have their own password, set it as the credential token",
-        errors::describe(.0).trim_end_matches('.')
+        errors::summary(.0)
     )]
     Denied(RedisError),
     #[error("it is not a sentinel; give the sentinels' port, usually 26379")]
     NotASentinel,
-    #[error("{}", errors::describe(.0))]
+    #[error("{}", errors::summary(.0))]
     Request(RedisError),
     #[error("no response within {} s", POLL_TIMEOUT.as_secs())]
     Timeout,

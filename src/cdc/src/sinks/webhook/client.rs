@@ -9,14 +9,13 @@ use peat_gateway_host::causes::chain;
 use peat_gateway_net::guard::Guard;
 use peat_gateway_net::proxy;
 use peat_gateway_state::ids::OrgId;
-use percent_encoding::percent_decode_str;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
 use reqwest::{Client, Response, StatusCode, Url};
 use zeroize::Zeroizing;
 
 use super::body::Body;
 use super::{WebhookSink, headers, response_headers, signature};
-use crate::sinks::credentials::{SecretText, SinkCredentials};
+use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::tls::Tls;
 use crate::sinks::{
     Delivery, DeliveryLimits, Destination, Failure, FailureClass, Invalid, Open, OpenContext,
@@ -31,9 +30,6 @@ const DRAIN_BODY_TIMEOUT: Duration = Duration::from_millis(50);
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of characters kept of an error response body.
 const EXCERPT_CHARACTERS: usize = 200;
-/// Minimum size in bytes of a path segment or query value that is masked in responses. Masking shorter ones would garble
-/// ordinary words.
-const URL_SECRET_BYTES_MIN: usize = 8;
 /// Maximum bytes of events per batch. Even with CloudEvents envelopes, the body stays below 1 MiB, a common
 /// server limit.
 const BATCH_BYTES_MAX: usize = 512 << 10;
@@ -47,7 +43,7 @@ struct WebhookDestination {
     url: Url,
     settings: WebhookSink,
     org: OrgId,
-    /// The secrets to mask in responses.
+    /// The secrets to mask in a response before it is truncated.
     credentials: SinkCredentials,
     signing_keys: Vec<Zeroizing<Vec<u8>>>,
     /// The headers that are sent with every request.
@@ -65,8 +61,7 @@ impl Open for WebhookSink {
             headers.entry("x-peat-org-id").or_insert(org);
         }
         let (client, guard) = WebhookDestination::client(&url, context)?;
-        let mut credentials = headers::for_redaction(context.credentials);
-        credentials.signing_secrets.extend(secrets_in(&url));
+        let credentials = context.credentials.with_secrets_in(Some(&url));
         Ok(Arc::new(WebhookDestination {
             client,
             url,
@@ -150,21 +145,6 @@ impl Destination for WebhookDestination {
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
         Box::pin(self.post(batch))
     }
-}
-
-/// Returns the parts of a URL that may be secrets, as an error page may repeat them: raw and decoded.
-fn secrets_in(url: &Url) -> impl Iterator<Item = SecretText> {
-    let parts = url.path().split('/').chain(url.query().unwrap_or_default().split(['&', '=']));
-    let decoded = |part| percent_decode_str(part).decode_utf8_lossy().into_owned();
-    parts
-        .filter(|part| part.len() >= URL_SECRET_BYTES_MIN)
-        .flat_map(move |part| [part.to_owned(), decoded(part)])
-        .chain(
-            url.query_pairs()
-                .map(|(_, value)| value.into_owned())
-                .filter(|value| value.len() >= URL_SECRET_BYTES_MIN),
-        )
-        .map(SecretText::new)
 }
 
 /// Reads a bounded part of the response and classifies it.

@@ -1,7 +1,5 @@
 //! Builds the request headers specified in a webhook's credentials.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 
 use crate::sinks::Invalid;
@@ -61,31 +59,12 @@ pub(super) fn of(credentials: &SinkCredentials) -> Result<HeaderMap, Invalid> {
             "must not contain ':', which ends it in Basic authentication",
         ));
     }
-    let basic = basic_token(credentials);
+    let basic = credentials.basic_token(str::to_owned).map(SecretText::new);
     if let Some(value) = basic.and_then(|token| secret_value(&format!("Basic {}", token.expose())))
     {
         headers.insert(AUTHORIZATION, value);
     }
     Ok(headers)
-}
-
-/// Returns credentials whose [`SinkCredentials::redact`] also masks the forms that Basic authentication sends.
-pub(super) fn for_redaction(credentials: &SinkCredentials) -> SinkCredentials {
-    let mut secrets = credentials.clone();
-    secrets.token = basic_token(credentials);
-    // A user without a password is an API key.
-    secrets.password = secrets.password.or_else(|| credentials.user.clone());
-    secrets
-}
-
-/// Returns the token for Basic authentication (RFC 7617). Either the user or the password may be missing.
-fn basic_token(credentials: &SinkCredentials) -> Option<SecretText> {
-    let parts = [&credentials.user, &credentials.password];
-    let login = parts.map(|part| part.as_ref().map_or("", SecretText::expose));
-    parts
-        .iter()
-        .any(|part| part.is_some())
-        .then(|| SecretText::new(STANDARD.encode(login.join(":"))))
 }
 
 /// Rejects credentials that specify the `Authorization` header more than once.

@@ -155,9 +155,10 @@ async fn errors_show_who_is_at_fault_and_never_the_secret() {
     let error = |code| json!({"error": code, "error_description": SECRET}).to_string();
     for (status, body, at_sign_in, at_refresh) in [
         (400, error("invalid_grant"), "Refused", "Refused"),
-        (200, error("invalid_grant"), "invalid_grant: …", "Refused"),
+        (200, error("invalid_grant"), "returned invalid_grant", "Refused"),
         (401, error("invalid_client"), "Misconfigured", "Misconfigured"),
         (400, error("server_error"), "Refused", "Unavailable"),
+        (400, error(SECRET), "an unrecognized error", "Unavailable"),
         (403, "{}".to_owned(), "Refused", "Unavailable"),
         (429, error("invalid_grant"), "Unavailable", "Unavailable"),
         (502, String::new(), "Unavailable", "Unavailable"),
