@@ -360,7 +360,8 @@ async fn user_who_may_only_publish_delivers_into_the_operators_stream() {
     let deaf = br#"{"user":"deaf","password":"deaf"}"#;
     let deaf = open_with_credentials(&server, Some(deaf)).unwrap();
     let failure = deaf.deliver(&[delivery("units:1")]).await.unwrap_err();
-    assert!(failure.reason.contains("Subscription to"), "{failure}");
+    assert!(failure.reason.contains("permissions violation"), "{failure}");
+    assert!(failure.stored_text().contains("Subscription to"), "{failure}");
 }
 
 #[tokio::test]
