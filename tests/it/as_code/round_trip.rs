@@ -189,7 +189,8 @@ organizations:
   - org_id: acme
     quotas: {}
     history_retention: {}
-    formations: [{app_id: field}]
+    # Sharing the secret again would need an approval.
+    formations: [{app_id: field, enrollment: {shares_secret: false}}]
     rules: [{label: z, claim_key: a, claim_value: b, tier: Endpoint}]
     sinks:
       - name: HOOK
