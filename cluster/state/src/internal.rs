@@ -31,6 +31,7 @@ pub use crate::query::restore::{
 };
 pub use crate::query::security_settings::{IdleTimeouts, notice_id, security_settings};
 pub use crate::record::device_keys::{FORMER_KEYS_MAX, FormerKey, FormerKeys, KeyChange};
+pub use crate::record::differences::KnownDifferences;
 pub use crate::record::erased::{ErasedDocument, ErasureTerms, ErasureTrace};
 pub use crate::record::pending_deletion::PendingDeletion;
 pub use crate::record::periods::{

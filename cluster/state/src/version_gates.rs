@@ -109,8 +109,8 @@ pub const LINEAGE_FROM: u16 = 11;
 pub(crate) const PUBLISHING_FROM: u16 = 11;
 /// The cluster version since which an audit entry names the devices whose keys it has.
 pub const DEVICE_NAMES_FROM: u16 = 11;
-/// The cluster version since which a sink's coverage records where it has delivered and what it has withheld, and an
-/// erasure records its position in the journal.
+/// The cluster version since which a sink's coverage records where it has delivered, what it has withheld and what
+/// a verification has found, and an erasure records its position in the journal.
 pub const DELIVERY_PERIODS_FROM: u16 = 11;
 /// The cluster version since which the cluster has security settings: idle timeouts, a sign-in notice and a banner.
 pub(crate) const SECURITY_SETTINGS_FROM: u16 = 11;

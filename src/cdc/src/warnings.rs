@@ -60,15 +60,24 @@ pub(crate) async fn watch<J: Journal>(journal: &Arc<J>, sink: &Sink, log: &Attem
     std::future::pending().await
 }
 
-/// Returns the warnings to show for a sink: those that its worker has reported, and those about withheld content, which
-/// need no worker.
+/// Returns the warnings to show for a sink: those that its worker has reported, and those about withheld content and
+/// a verification's differences, which need no worker.
 ///
 /// # Errors
 /// The state can't be read.
 pub fn sink_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, ReadError> {
     let reported = query::sink_history(view, &sink.org_id, &sink.sink_id)?.warnings;
-    let withheld = query::coverage(view, sink)?.withheld.unwrap_or_default();
-    Ok([reported.unwrap_or_default(), withheld::warnings(&withheld)].concat())
+    let record = query::coverage(view, sink)?;
+    let mut warnings = reported.unwrap_or_default();
+    warnings.extend(withheld::warnings(&record.withheld.unwrap_or_default()));
+    warnings.extend(record.differences.filter(|known| !known.is_accepted).map(|known| {
+        format!(
+            "documents that differed in the last verification: {}; run `sink verify --repair` to correct them, or \
+             `sink backfill --dismiss` to leave them as they are",
+            known.count
+        )
+    }));
+    Ok(warnings)
 }
 
 /// Returns a warning for each way in which a sink's destination is out of date because its settings were changed, or an

@@ -12,7 +12,7 @@ use crate::support::deliveries::text;
 use crate::support::webhook::Receiver;
 
 /// Returns the state of a document's delivery, and the reason if it was skipped.
-fn explain(fixture: &Fixture, sink: &str, document: &str) -> String {
+pub(super) fn explain(fixture: &Fixture, sink: &str, document: &str) -> String {
     let found = fixture.sink(&format!("explain {sink} {document}")).json()[0].take();
     format!("{} {}", text(&found, "state"), found["reason"].as_str().unwrap_or_default())
         .trim()

@@ -9,6 +9,7 @@ use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
+use super::backfills::explain;
 use super::consumer::{start_devices, wait_content, wait_delivered, write};
 use super::{Fixture, TIMEOUT, run_scenario};
 use crate::support::deliveries::text;
@@ -232,7 +233,27 @@ fn redis_streams_are_repaired_and_jobs_survive_cancellation_and_failover() {
         }
         let damage =
             ["orders:0 missing", "orders:1 different", "orders:2 different", "orders:4 extra"];
+        // What a verification has found stays known, also to the next leader, until it is repaired or dismissed.
+        let warnings = |fixture: &Fixture, sink: &str| {
+            fixture.sink(&format!("status {sink}")).json()["warnings"].to_string()
+        };
+        verify(&fixture, &sinks, false).await;
+        fixture.sink(&format!("backfill {} --dismiss", sinks[1])).failed(0);
+        let leader = fixture.cluster.leader().await;
+        fixture.cluster.nodes[leader].kill();
+        fixture.cluster.start_all();
+        fixture.cluster.wait_ready().await;
+        assert!(warnings(&fixture, &sinks[0]).contains("last verification: 4;"));
+        assert!(!warnings(&fixture, &sinks[1]).contains("verification"));
+        let explained = ["orders:0", "orders:1", "orders:3"];
+        assert_eq!(
+            explained.map(|key| explain(&fixture, &sinks[1], key)),
+            ["missing differs", "outdated differs", "delivered"]
+        );
+
         let jobs = verify(&fixture, &sinks, true).await;
+        assert!(!warnings(&fixture, &sinks[0]).contains("verification"));
+        assert_eq!(explain(&fixture, &sinks[1], "orders:0"), "delivered");
         assert_results(&jobs[..1], "done", "repaired 4", &damage);
         assert_results(&jobs[1..], "done", "repaired 3", &[damage[0], damage[1], damage[3]]);
         write_all(&fixture, &device, 4).await;

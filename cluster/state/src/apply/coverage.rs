@@ -7,10 +7,11 @@ use crate::command::{COVERAGE_FROM, CoverageUpdate, ReportCoverage};
 use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
 use crate::outcome::Outcome;
 use crate::query::recovery::erased_document;
+use crate::record::differences::KnownDifferences;
 use crate::record::periods::{DeletedDestination, DeliveryPeriods};
 use crate::record::{
-    BackfillScope, Coverage, DeadLetter, EventKind, Opening, PendingRepair, Sink, SinkFilter,
-    SkipReason,
+    BackfillScope, Coverage, DeadLetter, EventKind, JobProgress, JobState, Opening, PendingRepair,
+    Sink, SinkFilter, SkipReason,
 };
 use crate::space::Space;
 use crate::version_gates::{DELIVERY_PERIODS_FROM, SINK_ROUTES_FROM};
@@ -62,6 +63,27 @@ pub(super) fn record_loss(work: &mut ApplyContext<'_>, sink: &Sink, after: u64) 
     let cursor = query::cursor(&work.rows, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
     periods.retract(after, u64::MAX, &cursor, journal_head(work, sink)?);
     write(work, &sink.org_id, &sink.sink_id, &coverage)
+}
+
+/// Records the differences that a finished verification has left in a sink's destination.
+pub(super) fn record_verification(
+    work: &mut ApplyContext<'_>,
+    org: &OrgId,
+    id: &SinkId,
+    result: &JobProgress,
+) -> Decided<()> {
+    let Some(comparison) = &result.comparison else { return Ok(()) };
+    let Some(sink) = query::sink(&work.rows, org, id)? else { return Ok(()) };
+    if !work.has_version(DELIVERY_PERIODS_FROM)? {
+        return Ok(());
+    }
+    let mut coverage = query::coverage(&work.rows, &sink)?;
+    let is_complete = result.state == JobState::Done;
+    let head = journal_head(work, &sink)?;
+    coverage.differences =
+        KnownDifferences::after(coverage.differences, comparison, is_complete, head);
+    work.effects.cursors = true;
+    write(work, org, id, &coverage)
 }
 
 /// Records that the deletions of erasures among these dead letters will never reach the current location. Returns

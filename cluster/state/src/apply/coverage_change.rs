@@ -41,6 +41,7 @@ pub(super) fn apply(
                 withheld.is_accepted = true;
                 withheld.is_resending = false;
             }
+            coverage.differences.iter_mut().for_each(|known| known.is_accepted = true);
             coverage.periods.iter_mut().for_each(|periods| periods.dismissed_at = work.entry.now);
         }
         CoverageChange::Repair(is_confirmed) => {

@@ -2,8 +2,8 @@
 
 use std::mem::discriminant;
 
-use super::sink_row;
 use super::work::{ApplyContext, Decided, found, reject, truncated};
+use super::{coverage, sink_row};
 use crate::command::{Actor, CancelJob, ReportJob, StartJob};
 use crate::ids::OrgId;
 use crate::keys;
@@ -119,6 +119,12 @@ pub(super) fn cancel(work: &mut ApplyContext<'_>, command: &CancelJob) -> Decide
 pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportJob) -> Decided {
     let job = query::job(&work.rows, command.org_id.as_ref(), command.index)?;
     if let Some(job) = job.filter(|job| job.finished_at.is_none()) {
+        if let Some(org) = &job.org_id
+            && let JobTask::VerifySink { sink_id, .. } = &job.task
+            && command.progress.state != JobState::Running
+        {
+            coverage::record_verification(work, org, sink_id, &command.progress)?;
+        }
         write(work, job, command.progress)?;
     }
     Ok(Outcome::Done)

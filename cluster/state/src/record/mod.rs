@@ -13,6 +13,7 @@ mod dead_letter;
 mod deletion;
 mod delivery;
 pub(crate) mod device_keys;
+pub(crate) mod differences;
 mod directory;
 mod divergence;
 mod document;

@@ -90,7 +90,7 @@ pub struct DeliveryExplanation {
     pub sequence: u64,
     /// `delivered`, `pending`, `dead_lettered`, `excluded`, `missing`, `outdated` or `unknown`.
     pub state: String,
-    /// Why the event was skipped: a skip's `reason`, `discarded`, `withheld` or `erased`.
+    /// Why the event was skipped: a skip's `reason`, `discarded`, `withheld`, `erased` or `differs`.
     pub reason: Option<String>,
     /// The answer, as a phrase.
     pub explanation: String,

@@ -7,9 +7,10 @@ use peat_gateway_cdc::coverage::{self, Gap};
 use peat_gateway_cdc::internal::{DeliveryHistory, Erased, Reach};
 use peat_gateway_state::command::{ChangeCoverage, CoverageChange, Extension};
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::internal::{erased_document, without_response};
+use peat_gateway_state::internal::{KnownDifferences, erased_document, without_response};
 use peat_gateway_state::record::{
-    Backfill, BackfillScope, DeletionReason, Document, EventKind, Sink, Skip, SkipReason,
+    Backfill, BackfillScope, DeletionReason, DifferenceKind, Document, EventKind, Payload, Sink,
+    Skip, SkipReason,
 };
 use peat_gateway_state::{ReadError, Reader, query};
 
@@ -237,6 +238,11 @@ fn explain(
         answer.reason = Some(gap.reason.word().to_owned());
         answer.needs_backfill = gap.needs_backfill(head);
         describe(gap)
+    } else if let Some(known) = &record.differences
+        && let Some((state, verdict)) = describe_difference(known, sink, app, key, head)
+    {
+        answer.reason = Some("differs".to_owned());
+        (state, format!("{verdict}; run `sink verify --repair`"))
     } else if let Some(lost) = record.repair.filter(|one| one.revision == sink.revision) {
         ("unknown", format!("delivered, but the destination has lost data since: {}", lost.reason))
     } else if head.sequence.is_none() {
@@ -288,6 +294,34 @@ fn describe(Gap { reason, is_latest, .. }: Gap) -> (&'static str, String) {
         }
     };
     (state, format!("{verdict}, because {}", coverage::describe(reason)))
+}
+
+/// Returns the state of a document that the last verification may have found to differ, and the reason.
+fn describe_difference(
+    known: &KnownDifferences,
+    sink: &Sink,
+    app: &AppId,
+    key: &DocumentKey,
+    head: &Document,
+) -> Option<(&'static str, &'static str)> {
+    // A later patch doesn't fill a gap, but a later state replaces whatever the destination had.
+    if sink.payload == Some(Payload::State) && head.sequence > Some(known.through) {
+        return None;
+    }
+    let listed = known.listed.iter().find(|one| one.app_id == *app && one.document == *key);
+    let are_all_listed = known.listed.len() as u64 == known.count;
+    Some(match listed.map(|one| one.kind) {
+        Some(DifferenceKind::Missing) => {
+            ("missing", "delivered, but the last verification didn't find it")
+        }
+        Some(DifferenceKind::Different | DifferenceKind::Extra) => {
+            ("outdated", "delivered, but the last verification found other content")
+        }
+        None if are_all_listed => return None,
+        None => {
+            ("unknown", "delivered, but the last verification found more differences than it lists")
+        }
+    })
 }
 
 /// Whether a document's latest event passes a sink's filter; `None` if that depends on a kind that is no longer known.

@@ -10,6 +10,7 @@
 
 use minicbor::{Decode, Encode};
 
+use super::differences::KnownDifferences;
 use super::periods::{DeliveryPeriods, SinkLocation};
 use super::withheld::WithheldContent;
 use super::{Cursor, Document, EventKind, SinkFilter};
@@ -56,6 +57,9 @@ pub struct Coverage {
     /// The events that were delivered without their readable content, oldest first. Since version 11.
     #[n(9)]
     pub withheld: Option<Vec<WithheldContent>>,
+    /// What the last verification found and didn't repair. Since version 11.
+    #[n(10)]
+    pub differences: Option<KnownDifferences>,
 }
 
 /// A range of the journal that a sink's destination lacks.
@@ -382,6 +386,7 @@ impl Coverage {
         }
         if self.destination.replace(destination).is_some_and(|old| old != destination) {
             self.skips.retain(|skip| skip.reason != SkipReason::Moved);
+            self.differences = None;
             // The earlier destination never had what precedes the sink's start either.
             let is_start =
                 |skip: &&Skip| skip.reason == SkipReason::StartedLater && skip.filled.is_empty();

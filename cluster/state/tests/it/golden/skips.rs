@@ -3,7 +3,8 @@
 use peat_gateway_state::codec::encode;
 use peat_gateway_state::command::*;
 use peat_gateway_state::internal::{
-    DeletedDestination, DeletedSink, DeliveryPeriod, DeliveryPeriods, SinkLocation, WithheldContent,
+    DeletedDestination, DeletedSink, DeliveryPeriod, DeliveryPeriods, KnownDifferences,
+    SinkLocation, WithheldContent,
 };
 use peat_gateway_state::record::*;
 
@@ -113,6 +114,13 @@ fn add_periods(samples: &mut Samples, mut coverage: Coverage, mut opening: Openi
     coverage.periods = Some(periods);
     coverage.withheld = Some(vec![withheld]);
     samples.add("periods", &coverage);
+    let difference =
+        Difference { app_id: app("alpha"), document: doc("c:1"), kind: DifferenceKind::Missing };
+    let known =
+        KnownDifferences { count: 2, listed: vec![difference], through: 3, is_accepted: true };
+    samples.add("full", &known);
+    coverage.differences = Some(known);
+    samples.add("differences", &coverage);
 
     let sink =
         DeletedSink { sink_id: sink_id("S1"), name: Some("db".into()), created_at: 1, period };
