@@ -1,7 +1,6 @@
 //! Produces records and waits for the brokers' acknowledgments.
 
 use peat_gateway_api_types::{KafkaCompression, KafkaOptions};
-use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::future_producer::Delivery as Acknowledgment;
@@ -85,7 +84,7 @@ impl Producer {
             KafkaCompression::Lz4 => "lz4",
         };
         let mut settings = connection.with(SETTINGS);
-        settings.config.set("compression.type", codec).set_log_level(RDKafkaLogLevel::Debug);
+        settings.config.set("compression.type", codec);
         settings.config.extend(options.properties.clone());
         if let Some(bytes) = options.request_bytes_max {
             settings.config.set("message.max.bytes", bytes.to_string());

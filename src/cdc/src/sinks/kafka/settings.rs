@@ -5,6 +5,7 @@ use std::sync::Arc;
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_net::trust;
 use rdkafka::ClientConfig;
+use rdkafka::config::RDKafkaLogLevel;
 
 use super::config::{KafkaSink, SaslMechanism, brokers};
 use super::tokens::Tokens;
@@ -57,6 +58,8 @@ pub(super) fn connection(
     let mut connection =
         Connection { config: ClientConfig::new(), tokens: tokens.map(Arc::new) }.with(SETTINGS);
     let settings = &mut connection.config;
+    // Some causes of a failure appear only in the library's log lines, whose level follows PEAT_LOG by default.
+    settings.set_log_level(RDKafkaLogLevel::Debug);
     settings.set("bootstrap.servers", brokers(sink, context.node)?);
     settings.set("client.id", format!("peat-gateway-{}", context.org));
     let tls = Tls::read(context.credentials)?;
