@@ -209,3 +209,69 @@ pub(crate) fn warning(view: &dyn Reader, sink: &Sink) -> Result<Option<String>, 
         )
     }))
 }
+
+#[cfg(test)]
+mod tests {
+    use peat_gateway_state::ids::SinkId;
+    use peat_gateway_state::record::{LastChange, SinkFilter};
+    use serde_json::json;
+
+    use super::*;
+    use crate::sinks::Settings;
+
+    const CREATED_AT: u64 = 1000;
+    const TABLE: SinkLocation = SinkLocation { fingerprint: 7, removes_content: true };
+
+    /// Returns the history of a sink from before version 11.
+    fn without_records(changed_at: u64) -> DeliveryHistory {
+        let sink_type = json!({ "Postgres": { "url": "postgres://db.example.com/peat" } });
+        let sink_type = serde_json::from_value(sink_type).unwrap();
+        let sink = Sink {
+            sink_id: SinkId::parse("table").unwrap(),
+            org_id: OrgId::from_trusted("acme"),
+            sink_type: Settings::new(sink_type, serde_json::from_str("{}").unwrap()).stored(),
+            enabled: true,
+            created_at: CREATED_AT,
+            revision: 1,
+            filter: SinkFilter::default(),
+            order: None,
+            attempts_max: None,
+            halt: None,
+            changed: Some(LastChange { by: "admin".to_owned(), at: changed_at }),
+            name: None,
+            credentials_set_at: None,
+            unwrap_value: None,
+            payload: None,
+            redaction: None,
+        };
+        let periods = DeliveryPeriods::unrecorded(&sink, Some(TABLE));
+        DeliveryHistory { periods, created_at: CREATED_AT, origin: 0 }
+    }
+
+    fn erased(trace: Option<ErasureTrace>) -> Erased {
+        let record = ErasedDocument { erased_at: 3000, trace, ..ErasedDocument::default() };
+        Erased::new(AppId::from_trusted("field"), DocumentKey::from_trusted("people:1"), &record)
+    }
+
+    #[test]
+    fn a_past_without_records_counts_as_removed_only_if_the_sink_never_changed() {
+        let trace = ErasureTrace {
+            at: 3000,
+            sequence: 9,
+            document_sequence: Some(2),
+            last_event: Some(4),
+            sole_event_since: None,
+        };
+        let unchanged = without_records(CREATED_AT);
+        assert_eq!(unchanged.reach(&erased(Some(trace))), Reach::Removed);
+        assert_eq!(unchanged.reach(&erased(None)), Reach::Unrecorded);
+
+        // The first worker of version 11 records the present location.
+        let mut changed = without_records(2000);
+        let unknown = changed.periods.current.take().unwrap();
+        let recorded = DeliveryPeriod { location: Some(TABLE), after: 5, ..unknown.clone() };
+        changed.periods.former.push(DeliveryPeriod { through: 5, last_head: 5, ..unknown });
+        changed.periods.current = Some(recorded);
+        assert_eq!(changed.reach(&erased(Some(trace))), Reach::Unrecorded);
+    }
+}

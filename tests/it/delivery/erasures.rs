@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::consumer::wait_delivered;
-use super::postgres_tables::{psql, tables, url};
+use super::postgres_tables::{dump, psql, tables, url};
 use super::verify::{assert_results, verify};
 use super::{Fixture, TIMEOUT, run_in_bursts};
 use crate::support::deliveries::text;
@@ -214,5 +214,56 @@ fn a_deletion_beyond_the_filter_goes_only_where_the_document_has_certainly_been(
         let mut erased: Vec<_> = erased.map(|event| text(event, "document_id")).collect();
         erased.dedup();
         assert_eq!(erased, ["people:early", "people:trimmed"]);
+    });
+}
+
+#[test]
+fn discarding_an_erasures_dead_letter_names_the_sink() {
+    run_in_bursts(1, async |fixture| {
+        let receiver = Receiver::start().await;
+        let sink = &fixture.webhook(&receiver, "--name hook");
+        fixture.deliver("people:1", CONTENT, &BTreeMap::from([("hook", sink.clone())])).await;
+        receiver.reject(Some("people:1"));
+        fixture.erase("people:1").await;
+        // A rejected event becomes a dead letter only if the endpoint accepts another.
+        fixture.field.put("people:2", "accepted");
+        fixture.wait_cursor(sink, 3, 1).await;
+
+        fixture.sink("dead-letters discard hook 2 --reason test").json();
+        fixture.wait_warnings(sink, &[MISSED]).await;
+    });
+}
+
+#[test]
+fn a_destination_that_is_restored_to_before_an_erasure_is_repaired_or_named() {
+    run_in_bursts(1, async |fixture| {
+        let Some(postgres) = Server::prepare(Kind::Postgres).started("fsync=off").await else {
+            return;
+        };
+        let url = url("postgres", postgres.port, "postgres");
+        let sinks = BTreeMap::from(["confirmed", "declined"].map(|name| {
+            let options = format!("--postgres {url} --schema {name} --payload state");
+            (name, fixture.create_with(&format!("--name {name} {options} --confirm-repairs")))
+        }));
+        fixture.deliver("people:1", CONTENT, &sinks).await;
+        let backup = dump(&url, "--schema=confirmed|declined");
+        let states = json!(fixture.erase("people:1").await);
+        assert_eq!(states, json!({ "confirmed": "removed", "declined": "removed" }));
+
+        psql(&url, &backup);
+        for sink in sinks.values() {
+            let is_waiting = |coverage: &Value| coverage["pending_repair"].is_string();
+            fixture.until(sink, "coverage", is_waiting).await;
+        }
+        let states = json!(fixture.erasure_states("people:1").await);
+        assert_eq!(states, json!({ "confirmed": "blocked", "declined": "blocked" }));
+
+        fixture.sink("repair confirmed").failed(0);
+        fixture.sink("repair declined --decline").failed(0);
+        let states = json!(fixture.erasure_states("people:1").await);
+        assert_eq!(states, json!({ "confirmed": "removed", "declined": "retained" }));
+        assert_eq!(rows_with(&url, "confirmed", CONTENT), "0");
+        assert_ne!(rows_with(&url, "declined", CONTENT), "0");
+        fixture.wait_warnings(&sinks["declined"], &[MISSED]).await;
     });
 }

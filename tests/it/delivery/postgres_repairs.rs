@@ -1,14 +1,11 @@
 //! A Postgres sink notices and repairs lost data, and takes over the rows of another cluster.
 
-use std::process::Command;
-
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::consumer::{start_devices, wait_delivered, write};
-use super::postgres_tables::{psql, sink, tables, url, wait_journal};
+use super::postgres_tables::{dump, psql, sink, tables, url, wait_journal};
 use super::{Fixture, TIMEOUT, run_in_bursts};
-use crate::support::NOT_INSTALLED;
 use crate::support::deliveries::text;
 use crate::support::sink_servers::{Kind, Server};
 use crate::support::wait_for;
@@ -37,10 +34,7 @@ impl Target {
             Some(table) => format!("--table={}.{table}", self.schema),
             None => format!("--schema={}", self.schema),
         };
-        let output = Command::new("pg_dump").args(["--clean", &part, &self.url]).output();
-        let output = output.expect(NOT_INSTALLED);
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).expect("text")
+        dump(&self.url, &part)
     }
 
     fn command(&self, fixture: &Fixture, name: &str) {

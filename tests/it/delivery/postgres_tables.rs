@@ -37,6 +37,14 @@ pub(super) fn psql(url: &str, statements: &str) -> String {
     String::from_utf8(output.stdout).expect("text")
 }
 
+/// Returns a script that restores a part of a database, such as `--schema=peat`.
+pub(super) fn dump(url: &str, part: &str) -> String {
+    let output = Command::new("pg_dump").args(["--clean", part, url]).output();
+    let output = output.expect(NOT_INSTALLED);
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).expect("text")
+}
+
 /// Returns the statements that create a schema with the sink's tables.
 pub(super) fn tables(schema: &str) -> String {
     let path = root().join("src/cdc/src/sinks/postgres/tables.sql");
