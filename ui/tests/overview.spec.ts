@@ -26,6 +26,8 @@ test('the overview, lists and search cover all organizations', async ({ user, sp
   await expect(page.getByRole('heading', { name: /^Formations/ })).toContainText('5 of 6');
   await user.sees('Devices in org-21/boat-1');
   await user.click(user.link('Map'));
+  // What a choice does depends on the open page, whose code is loaded on demand.
+  await expect(page.getByRole('figure', { name: 'Map' })).toBeVisible();
   await page.getByRole('combobox', { name: 'Current formation' }).selectOption('org-21/boat-2');
   await expect(page).toHaveURL(/boat-2\/map$/);
   await user.jump('documents boat-3');
