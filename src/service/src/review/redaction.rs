@@ -74,11 +74,11 @@ fn keys(path: &str) -> Vec<String> {
 
 /// What a new list selects beyond an old one, if an empty list selects everything.
 pub enum Added<'l, T> {
-    /// Nothing more.
+    /// The old list already selects whatever the new one does.
     Nothing,
-    /// These items.
+    /// The items of the new list that no old item covers.
     Some(Vec<&'l T>),
-    /// Everything.
+    /// The new list is empty, which lifts the old one's restriction.
     All,
 }
 
