@@ -1,6 +1,6 @@
 //! peat-gateway: the control plane for Peat meshes.
 //!
-//! This package assembles the other crates into one binary. `docs/ARCHITECTURE.md` maps them.
+//! This package assembles the other crates into one binary. `docs/contributing/architecture.md` maps them.
 //!
 //! ```text
 //!   api ──► control ──► cluster::Handle ──► Raft ──► state

@@ -1,4 +1,4 @@
-"""Compares the public interfaces with those of the last release. See docs/compatibility.md."""
+"""Compares the public interfaces with those of the last release. See docs/contributing/compatibility.md."""
 import argparse
 import gc
 import gzip
@@ -68,7 +68,7 @@ def check(interfaces: list[Interface], directory: Path, record: bool) -> int:
         elif found:
             status = 1
     if status:
-        print("These changes would break users of the last release. docs/compatibility.md lists the alternatives.")
+        print("These changes would break users of the last release. docs/contributing/compatibility.md lists the alternatives.")
     return status
 
 

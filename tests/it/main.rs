@@ -2,7 +2,7 @@
 //!
 //! There is one file per behavior. `cargo-nextest` runs tests concurrently, each in its own process, so a test
 //! must reserve every port that its servers bind. Under `cargo test`, heavy scenarios are serialized by
-//! [`support::exclusive`]. `docs/testing.md` lists which servers are real.
+//! [`support::exclusive`]. `docs/contributing/testing.md` lists which servers are real.
 
 #![expect(unreachable_pub, reason = "`pub` marks the support items that scenarios use")]
 #![expect(clippy::print_stdout, reason = "seeds and progress belong in the test output")]

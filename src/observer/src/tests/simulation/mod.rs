@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The leader is the product's own code, down to `apply`. The devices and the network are models. Consensus and dialing
-//! are reduced to their delays. docs/testing.md says how to replay a seed.
+//! are reduced to their delays. docs/contributing/testing.md says how to replay a seed.
 
 mod agenda;
 mod device;
