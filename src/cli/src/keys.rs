@@ -1,7 +1,5 @@
 //! `keys`: shows and rotates the keys that encrypt secrets.
 
-use std::time::Duration;
-
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{KeysView, NodeKeysView, RewrapOrder, RewrapView};
@@ -14,12 +12,7 @@ use super::fields::{columns, field};
 use super::output::{Column, Format};
 use super::progress::ProgressMeter;
 use super::words::counted;
-use super::{Connection, Context, Exit, Failure, exit_of, output};
-
-/// Polling interval for rewrap progress.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Maximum number of consecutive failed polls, for example during an election, before giving up.
-const FAILED_POLLS_MAX: u32 = 120;
+use super::{Connection, Context, Exit, Failure, output, wait};
 
 /// Arguments of `keys`.
 #[derive(Args, Debug)]
@@ -161,7 +154,7 @@ async fn start(
     let rewrap = if options.no_wait {
         started.into_json()
     } else {
-        wait(context, &started.decode()?).await?
+        finished(context, &started.decode()?).await?
     };
     context.print_record(REWRAP, &rewrap)?;
     match field!(RewrapView: failed).decode(&rewrap) {
@@ -177,23 +170,11 @@ async fn start(
 }
 
 /// Waits for a rewrap to finish, across leader changes, and returns its JSON.
-async fn wait(context: &Context, started: &RewrapView) -> Result<Value, Failure> {
+async fn finished(context: &Context, started: &RewrapView) -> Result<Value, Failure> {
     let mut meter = ProgressMeter::new("rewrapping");
-    let mut failed_polls = 0;
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let keys = match context.client.send(requests::get_keys()).await {
-            Ok(keys) => keys,
-            // A failover is in progress, or the node at this URL is restarting.
-            Err(error)
-                if exit_of(&error) == Exit::Unavailable && failed_polls < FAILED_POLLS_MAX =>
-            {
-                failed_polls += 1;
-                continue;
-            }
-            Err(error) => return Err(error.into()),
-        };
-        failed_polls = 0;
+    let mut latest = Value::Null;
+    wait::indefinitely(async || {
+        let keys = context.client.send(requests::get_keys()).await?;
         let is_ours =
             |rewrap: &RewrapView| rewrap.began_at == started.began_at && rewrap.key == started.key;
         let Some(rewrap) = keys.decode()?.rewrap.filter(is_ours) else {
@@ -207,8 +188,9 @@ async fn wait(context: &Context, started: &RewrapView) -> Result<Value, Failure>
         let rows_total = rewrap.total.max(rewrap.looked_at + u64::from(!finished));
         let rows = if finished { rows_total } else { rewrap.looked_at };
         meter.show(Progress { rows, rows_total });
-        if finished {
-            return Ok(field!(KeysView: rewrap).json(keys.json()).clone());
-        }
-    }
+        latest = field!(KeysView: rewrap).json(keys.json()).clone();
+        Ok(finished)
+    })
+    .await?;
+    Ok(latest)
 }

@@ -1,17 +1,12 @@
 //! `cluster vitals` and `cluster backups`: status reported by each node.
 
-use std::time::Duration;
-
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{MemberBackups, MemberVitals};
 use peat_gateway_client::requests;
 
 use super::fields::{columns, items};
 use super::output::Column;
-use super::{Context, Exit, Failure, output};
-
-/// Polling interval while waiting for the nodes to finish saving.
-const SAVING_INTERVAL: Duration = Duration::from_millis(300);
+use super::{Context, Exit, Failure, output, wait};
 
 const VITALS: &[Column] = columns! { MemberVitals:
     ("NAME", (member).name),
@@ -47,11 +42,16 @@ pub(super) async fn backups(context: &Context, now: bool) -> Result<(), Failure>
     let mut response = context.client.send(requests::back_up_now()).await?;
     let mut nodes = response.decode()?;
     let not_started = first_failure(&nodes, member_problem);
-    while nodes.iter().any(|node| node.backups.as_ref().is_some_and(|backups| backups.saving)) {
-        tokio::time::sleep(SAVING_INTERVAL).await;
-        response = context.client.list(requests::list_backups()).await?;
-        nodes = response.decode()?;
-    }
+    let is_saving =
+        |node: &MemberBackups| node.backups.as_ref().is_some_and(|backups| backups.saving);
+    wait::indefinitely(async || {
+        if nodes.iter().any(is_saving) {
+            response = context.client.list(requests::list_backups()).await?;
+            nodes = response.decode()?;
+        }
+        Ok(!nodes.iter().any(is_saving))
+    })
+    .await?;
     context.print_rows(BACKUPS, items(response.json()))?;
     not_started
         .or_else(|| first_failure(&nodes, member_problem))
