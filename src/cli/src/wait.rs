@@ -91,3 +91,38 @@ async fn poll(
         interval = POLL_INTERVAL_MAX.min(interval * 2);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LONG: Duration = Duration::from_secs(60);
+
+    /// Returns a check that fails in this way twice, and is then done.
+    fn failing_twice(exit: Exit) -> impl AsyncFnMut() -> Result<bool, Failure> {
+        let mut calls = 0;
+        async move || {
+            calls += 1;
+            if calls <= 2 { Err(Failure::new(exit, "no leader")) } else { Ok(true) }
+        }
+    }
+
+    #[tokio::test]
+    async fn waits_continue_while_the_cluster_is_unavailable() {
+        assert!(at_most(LONG, failing_twice(Exit::Unavailable)).await.unwrap());
+        indefinitely(failing_twice(Exit::Unavailable)).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn other_failures_are_returned_immediately() {
+        let failure = at_most(LONG, failing_twice(Exit::Forbidden)).await.unwrap_err();
+        assert_eq!(failure.exit(), Exit::Forbidden);
+    }
+
+    #[tokio::test]
+    async fn a_timeout_is_distinguished_from_an_outage() {
+        assert!(!at_most(Duration::ZERO, async || Ok(false)).await.unwrap());
+        let outage = at_most(Duration::ZERO, failing_twice(Exit::Unavailable)).await.unwrap_err();
+        assert_eq!(outage.exit(), Exit::Unavailable);
+    }
+}
