@@ -10,7 +10,7 @@ use std::{env, fs, io};
 /// The UI's sources, relative to this package.
 const UI: &str = "../../ui";
 /// What the UI's build leaves in `dist/site`.
-const UI_FILES: [&str; 3] = ["index.html.br", "index.html.gz", "policy"];
+const UI_FILES: [&str; 4] = ["index.html.br", "index.html.gz", "map.js.gz", "policy"];
 /// The entries of `ui` that are generated, and so are neither copied nor watched.
 const GENERATED: [&str; 4] = [".svelte-kit", "dist", "node_modules", "test-results"];
 /// The oldest Node.js release that can build the UI, as major and minor version.
@@ -46,13 +46,13 @@ fn main() {
 }
 
 /// Returns the content of [`UI_FILES`], or `None` if one is missing or empty.
-fn read_site(ui: &Path) -> Option<[Vec<u8>; 3]> {
+fn read_site(ui: &Path) -> Option<[Vec<u8>; 4]> {
     let files = UI_FILES.map(|name| fs::read(ui.join("dist/site").join(name)).unwrap_or_default());
     files.iter().all(|bytes| !bytes.is_empty()).then_some(files)
 }
 
 /// Builds the UI in a scratch directory. The error is one line that gives the cause and the remedy.
-fn build(scratch: &Path) -> Result<[Vec<u8>; 3], String> {
+fn build(scratch: &Path) -> Result<[Vec<u8>; 4], String> {
     // Try again after Node.js is installed in another directory.
     check_node().inspect_err(|_| println!("cargo::rerun-if-env-changed=PATH"))?;
     drop(fs::remove_dir_all(scratch));

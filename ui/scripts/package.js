@@ -1,18 +1,42 @@
-// Packages the built page for embedding in the gateway: two encodings and the Content-Security-Policy.
+// Packages the built page for embedding in the gateway: two encodings, the map's library and the
+// Content-Security-Policy.
 
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { brotliCompressSync, gzipSync } from 'node:zlib';
+import { build } from 'vite';
 
 const BROTLI_KIB_MAX = 250;
-const page = readFileSync('.svelte-kit/site/index.html', 'utf8');
+const MAP_LIBRARY_GZIP_KIB_MAX = 1200;
+/** The placeholder in src/lib/map/library.ts. */
+const MAP_LIBRARY_INTEGRITY = 'MAP_LIBRARY_INTEGRITY';
+
+const hashOf = (text) => `sha256-${createHash('sha256').update(text).digest('base64')}`;
+
+async function buildMapLibrary() {
+  const [{ output }] = await build({
+    configFile: false,
+    logLevel: 'warn',
+    build: {
+      lib: { entry: 'src/lib/map/library.bundle.ts', name: 'peatMapLibrary', formats: ['iife'] },
+      write: false,
+      reportCompressedSize: false,
+      rolldownOptions: { checks: { bundlerTimings: false } },
+    },
+  });
+  return output[0].code;
+}
+
+const mapLibrary = await buildMapLibrary();
+const template = readFileSync('.svelte-kit/site/index.html', 'utf8');
+if (!template.includes(MAP_LIBRARY_INTEGRITY))
+  throw new Error(`the built page has no ${MAP_LIBRARY_INTEGRITY}`);
+const page = template.replaceAll(MAP_LIBRARY_INTEGRITY, hashOf(mapLibrary));
 
 function hashes(pattern) {
-  const found = [...page.matchAll(pattern)].map(([, text]) =>
-    createHash('sha256').update(text).digest('base64'),
-  );
+  const found = [...page.matchAll(pattern)].map(([, text]) => hashOf(text));
   if (found.length === 0) throw new Error(`the built page has nothing that matches ${pattern}`);
-  return found.map((hash) => `'sha256-${hash}'`).join(' ');
+  return found.map((hash) => `'${hash}'`).join(' ');
 }
 
 /** Skips unchanged files, because Cargo recompiles the gateway when a file's mtime changes. */
@@ -23,7 +47,7 @@ function writeIfChanged(name, bytes) {
 
 const policy = [
   "default-src 'none'",
-  `script-src ${hashes(/<script[^>]*>(.*?)<\/script>/gs)}`,
+  `script-src ${hashes(/<script[^>]*>(.*?)<\/script>/gs)} '${hashOf(mapLibrary)}'`,
   `style-src-elem ${hashes(/<style[^>]*>(.*?)<\/style>/gs)}`,
   `style-src-attr 'unsafe-hashes' ${hashes(/id="svelte-announcer"[^>]* style="([^"]*)"/g)}`,
   'img-src data:',
@@ -32,7 +56,7 @@ const policy = [
   "form-action 'none'",
   "frame-ancestors 'none'",
   "require-trusted-types-for 'script'",
-  'trusted-types svelte-trusted-html',
+  'trusted-types svelte-trusted-html default',
 ].join('; ');
 
 const brotli = brotliCompressSync(page);
@@ -40,8 +64,14 @@ const kib = Math.ceil(brotli.length / 1024);
 if (kib > BROTLI_KIB_MAX)
   throw new Error(`the UI is ${kib} KiB with brotli; the budget is ${BROTLI_KIB_MAX}`);
 
+const packedMapLibrary = gzipSync(mapLibrary, { level: 9 });
+const mapKib = Math.ceil(packedMapLibrary.length / 1024);
+if (mapKib > MAP_LIBRARY_GZIP_KIB_MAX)
+  throw new Error(`the map's library is ${mapKib} KiB with gzip; the budget is ${MAP_LIBRARY_GZIP_KIB_MAX}`);
+
 mkdirSync('dist/site', { recursive: true });
 writeIfChanged('index.html.br', brotli);
 writeIfChanged('index.html.gz', gzipSync(page, { level: 9 }));
+writeIfChanged('map.js.gz', packedMapLibrary);
 writeIfChanged('policy', Buffer.from(policy));
-console.log(`the UI is ${kib} KiB with brotli`);
+console.log(`the UI is ${kib} KiB with brotli, and the map's library ${mapKib} KiB with gzip`);

@@ -25,6 +25,7 @@ const LOCAL: &[&str] = &[
     "/cluster/vitals",
     "/completeness",
     "/flow",
+    "/map/tiles",
     "/metrics",
     "/openapi.json",
     "/watch",

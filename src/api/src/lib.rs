@@ -44,6 +44,7 @@ mod history;
 mod import;
 mod inbox;
 mod ingress;
+pub mod internal;
 mod jobs;
 mod journal;
 mod json;
@@ -85,6 +86,7 @@ mod spans;
 mod storage_metrics;
 #[cfg(test)]
 mod tests;
+mod tile_archive;
 mod tls;
 mod token_exchange;
 mod tokens;
@@ -93,11 +95,13 @@ mod vitals;
 mod watch;
 
 use std::ops::Deref;
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
 use axum::middleware::from_fn_with_state;
+use peat_gateway_config::internal::tile_archive_path;
 use peat_gateway_host::problems::ProblemRegistry;
 use prometheus::Registry;
 use tokio::net::TcpListener;
@@ -150,6 +154,8 @@ struct Shared {
     allow_plain_http: bool,
     metrics: Metrics,
     ui: Ui,
+    /// The PMTiles file of the UI's map.
+    tile_archive: OnceLock<PathBuf>,
     /// Canceled when a graceful shutdown starts. Requests continue to be served.
     draining: CancellationToken,
     problems: ProblemRegistry,
@@ -205,6 +211,7 @@ impl Server {
             allow_plain_http: settings.allow_plain_http,
             metrics: Metrics::register(&settings.registry),
             ui: settings.ui,
+            tile_archive: OnceLock::new(),
             draining: settings.draining,
             problems: settings.notices,
             shutdown,
@@ -212,10 +219,17 @@ impl Server {
         Self { api: Api(Arc::new(shared)), routes, certificate: settings.certificate, tiles: None }
     }
 
-    /// Makes the UI's map load tiles from a URL with `{z}`, `{x}` and `{y}`, and show `credit` for them.
+    /// Makes the UI's map load tiles from a URL with `{z}`, `{x}` and `{y}` or from the PMTiles file at a `file://`
+    /// URL, and show `credit` for them. A server and its clones keep the first file that they are given.
     #[must_use]
     pub fn with_map_tiles(self, url: Option<&str>, credit: Option<&str>) -> Self {
-        let tiles = url.and_then(|url| page::MapTiles::new(url, credit.unwrap_or_default()));
+        let credit = credit.unwrap_or_default();
+        let tiles = if let Some(path) = url.and_then(tile_archive_path) {
+            self.api.tile_archive.get_or_init(|| path);
+            page::MapTiles::archive(credit)
+        } else {
+            url.and_then(|url| page::MapTiles::server(url, credit))
+        };
         Self { tiles, ..self }
     }
 
@@ -292,6 +306,7 @@ fn routes() -> OpenApiRouter<Api> {
         .merge(content::routes())
         .merge(disconnections::routes())
         .merge(overview::routes())
+        .merge(tile_archive::routes())
         .merge(vitals::routes())
         .merge(watch::routes())
         .merge(rules::routes())

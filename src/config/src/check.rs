@@ -11,6 +11,7 @@ use reqwest::Url;
 use super::addresses::{check_advertised, check_brokers};
 use super::log_filter;
 use super::raw::RawConfig;
+use super::tile_url::{is_template, tile_archive_path};
 use super::{Backup, BucketUrl, Cdc, Gateway, Keys, Log, Mesh, Secret, Storage};
 
 /// Minimum token length in bytes. Shorter tokens could be guessed.
@@ -76,10 +77,14 @@ pub(super) fn gateway(given: &mut RawConfig, gateway: &Gateway) {
             ));
         }
     }
-    if gateway.ui_tile_url.as_deref().is_some_and(|url| !is_tile_url(url)) {
+    if let Some(url) = &gateway.ui_tile_url
+        && !is_template(url)
+        && tile_archive_path(url).is_none()
+    {
         given.problem(
             "gateway.ui_tile_url: expected a URL such as https://tiles.example.com/{z}/{x}/{y}.png, with a host \
-             name or IPv4 address, no other placeholder, and no user name or password"
+             name or IPv4 address, no other placeholder, and no user name or password; or the URL of a PMTiles \
+             file, such as file:///srv/region.pmtiles"
                 .into(),
         );
     }
@@ -93,20 +98,6 @@ pub(super) fn gateway(given: &mut RawConfig, gateway: &Gateway) {
 /// Returns whether `url` has a host and one of these schemes, compared case-insensitively.
 pub(super) fn has_scheme(url: &str, schemes: &[&str]) -> bool {
     Url::parse(url).is_ok_and(|url| schemes.contains(&url.scheme()) && url.has_host())
-}
-
-/// Whether a URL can be the map's tile template. Its host becomes part of the page's content security policy.
-fn is_tile_url(template: &str) -> bool {
-    let is_plain = |host: &str| host.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
-    let is_public = |url: Url| {
-        url.host_str().is_some_and(is_plain)
-            && url.username().is_empty()
-            && url.password().is_none()
-    };
-    has_scheme(template, &["http", "https"])
-        && Url::parse(template).is_ok_and(is_public)
-        && ["{z}", "{x}", "{y}"].iter().all(|placeholder| template.contains(placeholder))
-        && template.matches('{').count() == 3
 }
 
 /// Why a token is invalid. The message reveals nothing about the token.

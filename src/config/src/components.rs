@@ -26,8 +26,9 @@ components! {
         /// Directory to serve at `/_/` instead of the embedded UI: `ui/dist/site`, or any directory with an
         /// `index.html`. The directory is read on every request, and all files in it are public.
         ui_dir: Option<PathBuf> = "", "PEAT_UI_DIR", "ui-dir";
-        /// URL of raster tiles for the UI's map, with `{z}`, `{x}` and `{y}`. Browsers load the tiles directly, and
-        /// the URL is public. If unset, the map shows only its built-in outlines.
+        /// Tiles for the UI's map: the `file://` URL of a PMTiles file, which the node serves to signed-in users, or
+        /// a raster tile server's URL with `{z}`, `{x}` and `{y}`, which is public because browsers load it directly.
+        /// If unset, the map shows only its built-in outlines.
         ui_tile_url: Option<String> = "", "PEAT_UI_TILE_URL", "ui-tile-url";
         /// Attribution that the map shows for the tiles of `ui_tile_url`.
         ui_tile_credit: Option<String> = "", "PEAT_UI_TILE_CREDIT", "ui-tile-credit";

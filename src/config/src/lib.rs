@@ -33,6 +33,7 @@ mod sources;
 pub mod telemetry;
 #[cfg(test)]
 mod tests;
+mod tile_url;
 
 use std::collections::BTreeMap;
 use std::fmt;

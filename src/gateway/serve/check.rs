@@ -8,7 +8,7 @@ use super::{ServeError, http, keyring, peer_tls};
 use crate::kubernetes::{Remedy as _, StatefulSet};
 use crate::otlp;
 
-/// Reads the certificate files as startup does, without starting anything. Performs blocking disk I/O.
+/// Reads the certificate, key and tile files as startup does, without starting anything. Performs blocking disk I/O.
 ///
 /// # Errors
 /// Every problem that would prevent a node from starting.
@@ -19,6 +19,7 @@ pub fn check(config: &Config) -> Result<(), Problems> {
     });
     let problems: Vec<String> = [
         http::certificate(config).map(drop).map_err(|error: ServeError| chain(&error)),
+        http::check_tiles(config).map_err(|error| chain(&error)),
         peers.map_err(|reason| format!("could not use the peer certificates: {reason}")),
         keyring::check(config).map_err(|error| chain(&error)),
         StatefulSet::of(&config.cluster).map(drop).map_err(|error| error.describe()),

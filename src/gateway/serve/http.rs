@@ -79,6 +79,17 @@ fn provider_settings(config: &Config) -> providers::Settings {
     }
 }
 
+/// Checks the PMTiles file of the UI's map, if one is configured. Blocks.
+pub(super) fn check_tiles(config: &Config) -> Result<(), ServeError> {
+    let url = config.gateway.ui_tile_url.as_deref();
+    let Some(path) = url.and_then(config::internal::tile_archive_path) else { return Ok(()) };
+    peat_gateway_api::internal::check_tile_archive(&path).map_err(|source| ServeError::Start {
+        action: "use the tile archive",
+        target: format!("{} (PEAT_UI_TILE_URL)", path.display()),
+        source,
+    })
+}
+
 /// Reads the API's certificate, if configured. Blocks briefly, so call it only at startup.
 ///
 /// # Errors

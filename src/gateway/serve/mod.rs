@@ -63,7 +63,7 @@ use reload::Reload;
 /// The reason why a node stopped, other than a signal.
 #[derive(Debug, Error)]
 pub enum ServeError {
-    /// The data directory or the HTTP port can't be used.
+    /// The data directory, the HTTP port or the tile archive can't be used.
     #[error("could not {action} {target}")]
     Start {
         /// The operation that failed, worded to fit into the error message.
@@ -143,6 +143,7 @@ where
         ServeError::Start { action: "listen on", target: config.gateway.bind.to_string(), source }
     })?;
     let certificate = http::certificate(&config)?;
+    http::check_tiles(&config)?;
     let stateful_set = StatefulSet::of(&config.cluster)
         .map_err(|error| ServeError::StatefulSet(error.describe()))?;
     let cluster = cluster_config(&config, stateful_set.as_deref());

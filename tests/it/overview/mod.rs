@@ -7,6 +7,7 @@ mod nodes;
 mod objects;
 mod page;
 mod stream;
+mod tile_archive;
 
 use std::time::Duration;
 

@@ -44,6 +44,8 @@ fn the_page_is_served_without_credentials_at_every_path_with_security_headers() 
         assert_eq!(fetch(&cluster, "/_/", &[("if-none-match", &header("etag"))]).await.status(), 304);
         let is_built = support::root().join("ui/dist/site/policy").exists();
         assert!(page.text().await.unwrap().contains(if is_built { "<script" } else { "npm --prefix ui run build" }));
+        let library = fetch(&cluster, "/_/map.js", &[]).await;
+        assert_eq!(library.headers()["content-type"] == "text/javascript", is_built);
         for path in ["/", "/_"] {
             assert_eq!(fetch(&cluster, path, &[("accept", "text/html,*/*;q=0.8")]).await.headers()["location"], "/_/");
         }

@@ -18,8 +18,10 @@ use crate::support::cluster::{NodeProcess, command};
 use crate::support::device::Device;
 use crate::support::wait_for;
 
-/// Routes that are covered separately: the streams never end, and the snapshots are scanned as files.
-const READ_ELSEWHERE: [&str; 4] = [
+/// Routes that are covered separately: the streams never end, and the snapshots are scanned as files. The tile
+/// archive is an operator's file, which a node sends unchanged.
+const READ_ELSEWHERE: [&str; 5] = [
+    "/map/tiles",
     "/watch",
     "/orgs/{org_id}/journal/stream",
     "/cluster/snapshot",

@@ -1,17 +1,16 @@
 import { expect, test } from 'vitest';
 import { CLUSTER_RADIUS_PX, clustersOf, placeLabels } from '$lib/map/clusters';
-import { outlines } from '$lib/map/outlines';
-import { type Point, TILE_PX, ZOOM_MAX, fit, gridOf, offsetIn, project, tilesOf } from '$lib/map/projection';
 import { unitsOf } from '$lib/map/units';
+import { type Point, ZOOM_MAX, extentOf, formatView, parseView } from '$lib/map/view';
 
 test('10,000 points are each in exactly one cluster, and no clusters overlap', () => {
-  const points = Array.from({ length: 10_000 }, (_, index) =>
-    project({ latitude: 48 + 30 * Math.sin(index * 1.7) ** 3, longitude: 170 * Math.sin(index) }),
-  );
+  const points = Array.from({ length: 10_000 }, (_, index) => ({
+    x: 128 + 120 * Math.sin(index),
+    y: 80 + 40 * Math.sin(index * 1.7) ** 3,
+  }));
   for (const zoom of [0, 2, 4, ZOOM_MAX]) {
     const clusters = clustersOf(points, zoom);
-    const pixels = (one: Point, other: Point) =>
-      Math.hypot(one.x - other.x, one.y - other.y) * TILE_PX * 2 ** zoom;
+    const pixels = (one: Point, other: Point) => Math.hypot(one.x - other.x, one.y - other.y) * 2 ** zoom;
     const members = clusters.flatMap((cluster) => cluster.members);
     expect([members.length, new Set(members).size]).toEqual([10_000, 10_000]);
     expect(
@@ -44,29 +43,22 @@ test('a label is omitted if it would cover a marker or an earlier label', () => 
   expect(placeLabels([0, 5, 10, 35].map(box), [box(30)])).toEqual([true, false, true, false]);
 });
 
-test('a fitted view shows all points, also across the antimeridian', () => {
-  for (const [longitudes, zoom] of [
-    [[11, 11.9], 9],
-    [[179.5, -179.6], 9],
-    [[-120, 0, 110], 1],
-    [[5, 5], 15],
+test('the extent of positions is the narrowest, also across the antimeridian', () => {
+  for (const [longitudes, west, east] of [
+    [[12, 11], 11, 12],
+    [[179.5, -179.5], 179.5, 180.5],
+    [[-110, 0, 110], -110, 110],
+    [[5, 5], 5, 5],
   ] as const) {
-    const points = longitudes.map((longitude) => project({ latitude: 48, longitude }));
-    const view = fit(points, 600, 400);
-    expect(view.zoom).toBe(zoom);
-    for (const point of points) expect(Math.abs(offsetIn(view, point).x)).toBeLessThan(300);
+    const positions = longitudes.map((longitude) => ({ latitude: 48, longitude }));
+    expect(extentOf(positions)).toEqual({ west, east, south: 48, north: 48 });
   }
 });
 
-test('tiles and grid lines are where the coordinates are', () => {
-  const berlin = { ...project({ latitude: 52.52, longitude: 13.4 }), zoom: 10 };
-  expect(tilesOf(berlin, 1, 1).map(({ values }) => values)).toEqual([{ z: 10, x: 550, y: 335 }]);
-  const wrapped = tilesOf({ x: 0, y: 0.25, zoom: 1 }, 100, 100);
-  expect(wrapped.map(({ values }) => values.x)).toEqual([1, 0]);
-  const { meridians, parallels } = gridOf(berlin, 400, 400);
-  expect([...meridians, ...parallels].map(({ text }) => text).join(' ')).toBe(
-    '13.2°E 13.4°E 13.6°E 52.4°N 52.6°N',
-  );
-  expect(meridians[1].at).toBeCloseTo(0);
-  expect(outlines()).toMatch(/^(M[-\d ]+Z){250,}$/);
+test('a view survives its URL, and an invalid one is ignored', () => {
+  const view = { latitude: -16.5, longitude: 0.000001, zoom: 7.25 };
+  expect(parseView(formatView(view))).toEqual(view);
+  expect(parseView('1,2,99')?.zoom).toBe(ZOOM_MAX);
+  for (const text of ['', '1,2', ',,', '91,0,3', '0,181,3', '0,0,-1', '0,0,Infinity', '1,2,3,4'])
+    expect(parseView(text), text).toBeUndefined();
 });

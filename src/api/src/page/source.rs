@@ -14,6 +14,9 @@ use crate::etag_and_gzip::fingerprint;
 use crate::security_headers::DENY_ALL_POLICY;
 
 const HTML: &str = "text/html; charset=utf-8";
+const SCRIPT: &str = "text/javascript";
+/// The address of the map's libraries and outlines, which only pages with a map load.
+const MAP_LIBRARY: &str = "map.js";
 /// The content security policy for a directory without a `policy` file: only same-origin resources may load.
 const FOLDER_POLICY: &str = "default-src 'self' 'unsafe-inline'; img-src 'self' data:; base-uri 'self'; frame-ancestors 'none'";
 
@@ -29,6 +32,11 @@ static EMBEDDED: LazyLock<Asset> = LazyLock::new(|| {
         .unwrap_or_else(|_| {
             Asset::new(UNBUILT.into(), HTML, HeaderValue::from_static(DENY_ALL_POLICY))
         })
+});
+
+/// The map library embedded in the binary, or `None` if the UI wasn't built.
+static EMBEDDED_MAP_LIBRARY: LazyLock<Option<Asset>> = LazyLock::new(|| {
+    Asset::script(Bytes::from_static(include_bytes!(concat!(env!("OUT_DIR"), "/map.js.gz")))).ok()
 });
 
 /// The UI that a node serves.
@@ -57,7 +65,10 @@ impl Ui {
 
     /// Returns the directory's file for a path under `/_/`, or the page for any other path. Blocks.
     pub(super) fn asset(&self, address: &str) -> io::Result<Asset> {
-        let Some(folder) = &self.folder else { return Ok(EMBEDDED.clone()) };
+        let Some(folder) = &self.folder else {
+            let library = if address == MAP_LIBRARY { EMBEDDED_MAP_LIBRARY.clone() } else { None };
+            return Ok(library.unwrap_or_else(|| EMBEDDED.clone()));
+        };
         let policy = match fs::read_to_string(folder.join("policy")) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 HeaderValue::from_static(FOLDER_POLICY)
@@ -68,6 +79,11 @@ impl Ui {
             return Ok(Asset::new(bytes, content_type, policy));
         }
         let read = |name| fs::read(folder.join(name)).map(Bytes::from);
+        if address == MAP_LIBRARY
+            && let Ok(gzip) = read("map.js.gz")
+        {
+            return Asset::script(gzip);
+        }
         match read("index.html.gz") {
             Ok(gzip) => Asset::packed(read("index.html.br").ok(), gzip, policy),
             Err(_) => Ok(Asset::new(read("index.html")?, HTML, policy)),
@@ -83,6 +99,11 @@ impl Asset {
 
     fn new(plain: Bytes, content_type: &'static str, policy: HeaderValue) -> Self {
         Self { hash: fingerprint(&plain), plain, encoded: Vec::new(), content_type, policy }
+    }
+
+    fn script(gzip: Bytes) -> io::Result<Self> {
+        let packed = Self::packed(None, gzip, HeaderValue::from_static(DENY_ALL_POLICY))?;
+        Ok(Self { content_type: SCRIPT, ..packed })
     }
 
     fn packed(brotli: Option<Bytes>, gzip: Bytes, policy: HeaderValue) -> io::Result<Self> {
@@ -109,7 +130,7 @@ fn file_within(folder: &Path, address: &str) -> Option<(Bytes, &'static str)> {
     let address = percent_decode_str(address).decode_utf8().ok()?;
     let content_type = match address.rsplit_once('.')?.1 {
         "html" => HTML,
-        "js" | "mjs" => "text/javascript",
+        "js" | "mjs" => SCRIPT,
         "css" => "text/css",
         "json" => "application/json",
         "svg" => "image/svg+xml",

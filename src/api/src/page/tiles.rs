@@ -1,4 +1,4 @@
-//! Tells the page about the map's tile server, and allows the page to load images from it.
+//! Tells the page where the map's tiles are, and allows the page to load images from a tile server.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -6,34 +6,48 @@ use reqwest::Url;
 
 const URL: HeaderName = HeaderName::from_static("x-peat-tile-url");
 const CREDIT: HeaderName = HeaderName::from_static("x-peat-tile-credit");
+const ARCHIVE: HeaderName = HeaderName::from_static("x-peat-tile-archive");
 
-/// A tile server.
+/// The source of the map's tiles.
 #[derive(Clone, Debug)]
 pub(crate) struct MapTiles {
-    origin: String,
-    /// Percent-encoded, because a header can't hold a credit's `©`.
+    /// The origin of a tile server.
+    origin: Option<String>,
     headers: HeaderMap,
 }
 
 impl MapTiles {
-    /// Returns `None` if `template` isn't a URL.
-    pub(crate) fn new(template: &str, credit: &str) -> Option<Self> {
-        let mut headers = HeaderMap::new();
-        for (name, text) in [(URL, template), (CREDIT, credit)] {
-            let encoded = utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
-            headers.insert(name, HeaderValue::try_from(encoded).ok()?);
-        }
-        Some(Self { origin: Url::parse(template).ok()?.origin().ascii_serialization(), headers })
+    /// Describes a tile server. Returns `None` if `template` isn't a URL.
+    pub(crate) fn server(template: &str, credit: &str) -> Option<Self> {
+        let origin = Url::parse(template).ok()?.origin().ascii_serialization();
+        Some(Self { origin: Some(origin), headers: encode([(URL, template), (CREDIT, credit)])? })
     }
 
-    /// Adds the server to the headers of the page.
+    /// Describes the node's own archive. The file's path stays private, because the page is public.
+    pub(crate) fn archive(credit: &str) -> Option<Self> {
+        Some(Self { origin: None, headers: encode([(ARCHIVE, "true"), (CREDIT, credit)])? })
+    }
+
+    /// Adds the source to the headers of the page.
     pub(super) fn announce(&self, headers: &mut HeaderMap) {
         let policy = headers.get(header::CONTENT_SECURITY_POLICY).and_then(|one| one.to_str().ok());
-        let extended =
-            policy.map(|one| one.replacen("img-src", &format!("img-src {}", self.origin), 1));
-        if let Some(Ok(policy)) = extended.map(HeaderValue::try_from) {
-            headers.insert(header::CONTENT_SECURITY_POLICY, policy);
+        if let Some(origin) = &self.origin
+            && let Some(policy) = policy
+            && let Ok(extended) =
+                policy.replacen("img-src", &format!("img-src {origin}"), 1).parse()
+        {
+            headers.insert(header::CONTENT_SECURITY_POLICY, extended);
         }
         headers.extend(self.headers.clone());
     }
+}
+
+/// Percent-encodes the values, because a header can't hold a credit's `©`.
+fn encode(fields: [(HeaderName, &str); 2]) -> Option<HeaderMap> {
+    let mut headers = HeaderMap::new();
+    for (name, text) in fields {
+        let encoded = utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
+        headers.insert(name, HeaderValue::try_from(encoded).ok()?);
+    }
+    Some(headers)
 }

@@ -22,6 +22,7 @@ pub(crate) struct Operation {
 const OMITTED: &[&str] = &[
     "back_channel_logout",
     "begin_sign_in",
+    "get_tile_archive",
     "metrics",
     "saml_request_form",
     "service_provider_certificate",

@@ -1,8 +1,8 @@
 <!-- @component The SVG layer of a map's units: clusters, labeled markers, and the selected unit with its trail. -->
 <script lang="ts">
   import { type Box, type Cluster, placeLabels } from '$lib/map/clusters';
-  import { type Point, TILE_PX, type View, offsetIn } from '$lib/map/projection';
-  import type { Unit } from '$lib/map/units';
+  import type { PlacedUnit } from '$lib/map/units';
+  import { type Point, type View, WORLD_PX, offsetIn } from '$lib/map/view';
   import { withMarks } from '$lib/text/names';
   import { amount, counted, duration, sumOf } from '$lib/text/units';
 
@@ -19,21 +19,21 @@
     view: View;
     width: number;
     /** Those in view, at their offsets from the center in pixels. */
-    clusters: Cluster<Unit>[];
-    selected?: Unit;
+    clusters: Cluster<PlacedUnit>[];
+    selected?: PlacedUnit;
     /** Oldest first. */
-    trail: Unit[];
+    trail: PlacedUnit[];
     /** The recent positions of the other units. */
-    tails: Unit[][];
+    tails: PlacedUnit[][];
     /** The time that ages refer to. */
     now: number;
     staleMs: number;
-    onselect: (unit: Unit) => void;
-    onexpand: (units: Unit[]) => void;
+    onselect: (unit: PlacedUnit) => void;
+    onexpand: (units: PlacedUnit[]) => void;
   }
   let { view, width, clusters, selected, trail, tails, now, staleMs, onselect, onexpand }: Props = $props();
 
-  const isStale = ({ observedAt }: Unit) => now - observedAt > staleMs;
+  const isStale = ({ observedAt }: PlacedUnit) => now - observedAt > staleMs;
   const radiusOf = (count: number) => (count > 1 ? 9 + 2.5 * String(count).length : MARKER_PX);
   const around = ({ x, y }: Point, radius: number): Box => ({
     left: x - radius,
@@ -66,15 +66,19 @@
     );
     const fits = placeLabels(
       all.map(({ box }) => box),
-      clusters.map((cluster) => around(cluster, radiusOf(cluster.members.length))),
+      [
+        ...clusters.map((cluster) => around(cluster, radiusOf(cluster.members.length))),
+        // The selected unit's label is shown even if it doesn't fit.
+        ...(selected ? [all[0].box] : []),
+      ],
     );
     // The selected unit is drawn last, on top of the others.
     return all.map((one, index) => ({ ...one, isLabeled: fits[index] })).toReversed();
   });
 
   /** Each step takes the short way, so that a trail across the antimeridian doesn't span the world. */
-  function pathOf(positions: Unit[]) {
-    const world = TILE_PX * 2 ** view.zoom;
+  function pathOf(positions: PlacedUnit[]) {
+    const world = WORLD_PX * 2 ** view.zoom;
     let previous = 0;
     return positions
       .toReversed()

@@ -1,6 +1,6 @@
 // Groups markers that would overlap, and chooses the labels that fit.
 
-import { type Point, TILE_PX } from '$lib/map/projection';
+import type { Point } from '$lib/map/view';
 
 /** Minimum distance between the centers of two clusters. */
 export const CLUSTER_RADIUS_PX = 44;
@@ -14,7 +14,7 @@ export interface Cluster<Member> extends Point {
 
 /** Puts each point into exactly one cluster, in linear time. Panning doesn't change the result. */
 export function clustersOf<Member extends Point>(points: Member[], zoom: number): Cluster<Member>[] {
-  const radius = CLUSTER_RADIUS_PX / (TILE_PX * 2 ** zoom);
+  const radius = CLUSTER_RADIUS_PX / 2 ** zoom;
   const cells = new Map<number, Cluster<Member>[]>();
   const clusters: Cluster<Member>[] = [];
   for (const point of points) {

@@ -1,14 +1,14 @@
 import type { Schemas } from '$lib/api/routes';
 import { valueAt } from '$lib/documents/columns';
-import { type Coordinates, type Point, project } from '$lib/map/projection';
+import type { Coordinates, Point } from '$lib/map/view';
 
 /** The fields that name a unit, in order of preference. Without one, its key does. */
 export const LABEL_FIELDS = ['callsign', 'name'];
 /** Up to this many units are drawn in more detail. */
 export const FEW_UNITS_MAX = 25;
 
-/** A version of a document that has a position, projected onto the map. */
-export interface Unit extends Point {
+/** A version of a document that has a position. */
+export interface Unit {
   key: string;
   label: string;
   position: Coordinates;
@@ -16,6 +16,9 @@ export interface Unit extends Point {
   /** Whether the device that the document describes is silent. */
   isSilent: boolean;
 }
+
+/** A unit that is projected onto the map. */
+export type PlacedUnit = Unit & Point;
 
 /**
  * Skips versions without a position. `silent` has the IDs of the silent devices. A document describes the device that
@@ -27,6 +30,6 @@ export function unitsOf(versions: Schemas['ObservedVersion'][], silent = new Set
     const names = LABEL_FIELDS.map((field) => valueAt(content, field));
     const label = names.find((name): name is string => typeof name === 'string' && !!name.trim()) ?? doc_id;
     const isSilent = silent.size > 0 && [label, ...doc_id.split(/[:/]/)].some((name) => silent.has(name));
-    return { key: doc_id, label, position, observedAt: last_modified, isSilent, ...project(position) };
+    return { key: doc_id, label, position, observedAt: last_modified, isSilent };
   });
 }

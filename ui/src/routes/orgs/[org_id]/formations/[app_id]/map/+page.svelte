@@ -15,9 +15,9 @@
   import Time from '$lib/components/Time.svelte';
   import KeepVersionsHint from '$lib/documents/KeepVersionsHint.svelte';
   import QueryWarnings from '$lib/documents/QueryWarnings.svelte';
-  import { documentPage } from '$lib/documents/address';
   import { readKeptMs } from '$lib/formations/policies';
   import MapView from '$lib/map/MapView.svelte';
+  import SelectedUnit from '$lib/map/SelectedUnit.svelte';
   import TimeSlider from '$lib/map/TimeSlider.svelte';
   import { Poll } from '$lib/map/poll.svelte';
   import { Tails } from '$lib/map/tails.svelte';
@@ -84,8 +84,13 @@
         PAGE,
       ),
   );
+  // A link may name a document before it exists. Reading it fails then, and starts again when it is on the map.
+  const isOnMap = $derived(!!selected);
   const versions = $derived(trailUrl ? new Poll<Schemas['ObservedVersion'][]>(TRAIL_PAGES_MAX) : undefined);
-  $effect(() => versions?.follow(trailUrl, true));
+  $effect(() => {
+    void isOnMap;
+    return versions?.follow(trailUrl, true);
+  });
   const trail = $derived(unitsOf(versions?.result?.pages.flat() ?? []).toReversed());
 
   /** The keys of a cluster that no zoom separates. The table then lists only these. */
@@ -98,8 +103,9 @@
     list?.scrollIntoView({ block: 'center' });
   }
 
+  /** Without a view, the map centers on the unit. */
   const hrefOf = (unit: string) =>
-    urlOf(page.url.pathname, {}, { ...Object.fromEntries(page.url.searchParams), unit });
+    urlOf(page.url.pathname, {}, { ...Object.fromEntries(page.url.searchParams), unit, view: undefined });
 </script>
 
 <div class="row filters">
@@ -128,7 +134,7 @@
   <QueryWarnings {formation} pages={query.result.pages} isPast={!!at} ignoredParameter="fields" />
   <MapView
     {units}
-    {selected}
+    selectedKey={document_id}
     {trail}
     tails={tails.of(units).filter(([{ key }]) => key !== document_id)}
     summary={query.result.url === url ? `${counted(units.length, 'document')} on the map` : 'Loading…'}
@@ -137,38 +143,22 @@
     onselect={({ key }) => setParams({ unit: key === document_id ? '' : key })}
     onstack={listOnly}
   >
+    {#snippet details()}
+      <SelectedUnit {formation} {document_id} unit={selected} {at}>
+        {#if trail.length > 1}
+          Its trail has {versions?.result?.hasMore ? 'the latest ' : ''}{amount(trail.length)} positions since
+          {clockTime(trail[0].observedAt)}.
+        {:else if versions?.result?.pages.flat().length === 1}
+          <KeepVersionsHint {formation} />
+        {/if}
+      </SelectedUnit>
+    {/snippet}
     <TimeSlider
       from={Math.min(now, Math.max(createdAt, connection.now - pastMs))}
       requestedAt={query.result.url === url ? query.result.requestedAt : undefined}
     />
   </MapView>
-  {#if document_id}
-    <section class="panel row" aria-label="Selected document">
-      <div class="grow">
-        <h2><Name text={selected?.label ?? document_id} /></h2>
-        <p class="quiet">
-          {#if selected}
-            {selected.position.latitude.toFixed(5)}, {selected.position.longitude.toFixed(5)} at
-            {clockTime(selected.observedAt)}.
-          {:else}
-            Not on the map{at ? ' at this time' : ''}.
-          {/if}
-          {#if trail.length > 1}
-            Its trail has {versions?.result?.hasMore ? 'the latest ' : ''}{amount(trail.length)} positions since
-            {clockTime(trail[0].observedAt)}.
-          {:else if versions?.result?.pages.flat().length === 1}
-            <KeepVersionsHint {formation} />
-          {/if}
-        </p>
-      </div>
-      <a class="button" href={documentPage(params, document_id)}>Open document</a>
-      <a class="button" href={urlOf(documentPage(params, document_id), {}, { tab: 'versions', at })}>
-        List versions
-      </a>
-      <button onclick={() => setParams({ unit: '' })}>Deselect</button>
-    </section>
-    {#if versions?.problem}<Failure problem={versions.problem} />{/if}
-  {/if}
+  {#if versions?.problem}<Failure problem={versions.problem} />{/if}
   <div class="stack" bind:this={list}>
     {#if stacked}
       <Notice tone="off" role="status">

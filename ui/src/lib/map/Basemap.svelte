@@ -1,0 +1,57 @@
+<!-- @component Draws the outlines and any tiles on a map, and shows their credits and failures. -->
+<script lang="ts">
+  import { onMount } from 'svelte';
+  import { MediaQuery } from 'svelte/reactivity';
+  import { addOutlines } from '$lib/map/outlines';
+  import { type TileSetting, type Tiles, openTiles } from '$lib/map/tiles';
+  import type { Viewport } from '$lib/map/viewport.svelte';
+  import { preferences } from '$lib/preferences.svelte';
+
+  /** Keeps the labels and trails of a dark theme readable on tiles that were made for a light one. */
+  const DIMMED = 'brightness(0.55)';
+
+  let { viewport, setting }: { viewport: Viewport; setting?: TileSetting } = $props();
+  let tiles = $state.raw<Tiles>();
+  let warning = $state('');
+  const prefersDark = new MediaQuery('prefers-color-scheme: dark');
+  const theme = $derived(preferences.theme.value);
+  const isDark = $derived(theme === 'dark' || (theme !== 'light' && prefersDark.current));
+
+  onMount(async () => {
+    addOutlines(viewport.library, viewport.map);
+    if (setting) tiles = await openTiles(viewport.library, setting, (text) => (warning = text));
+  });
+
+  // A canvas doesn't follow the theme, so a new layer replaces it.
+  $effect(() => {
+    const layer = tiles?.createLayer(isDark).addTo(viewport.map);
+    const container = layer?.getContainer();
+    if (isDark && container?.classList.contains('raster')) container.style.filter = DIMMED;
+    return () => layer?.remove();
+  });
+</script>
+
+<small>
+  {#if warning}<strong>{warning}</strong>{/if}
+  {#if tiles?.credit}Tiles: {tiles.credit}.{/if}
+  Outlines: Natural Earth.
+</small>
+
+<style>
+  small {
+    position: absolute;
+    right: 0;
+    bottom: 0;
+    z-index: 600;
+    /* This leaves room for the scale. */
+    max-width: calc(100% - 120px);
+    padding: 1px 6px;
+    border: 1px solid transparent;
+    border-top-left-radius: var(--radius);
+    background: var(--ground);
+    pointer-events: none;
+  }
+  strong {
+    color: var(--warn);
+  }
+</style>
