@@ -192,7 +192,7 @@ fn check_fleet(dev: &mut Dev, port: u16) {
     let query = |more: &[&str]| listed(port, &[&["document", "query", "field"], more].concat());
     // On a busy machine, truck-3 is out of range before its first position arrives.
     dev.wait_line("a position of each device", |line| {
-        totals(line).is_some() && query(&["--bbox", "11.3,48.0,11.8,48.3"]).len() == 12
+        totals(line).is_some() && query(&["--bbox", "10.0,42.6,10.5,42.9"]).len() == 12
     });
     assert!(!query(&["--collection", "units", "--filter", "battery lt 20"]).is_empty());
     query(&["--at", "30s"]);

@@ -5,6 +5,7 @@ import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { BINARY, type Cluster, end, eventually, freePort } from './support/cluster';
 import { inspect } from './support/looks';
+import { groundAt } from './support/map';
 import { expect, test } from './support/test';
 
 const DEVICES = 12;
@@ -69,6 +70,9 @@ test('the demo shows a fleet, and loses nothing when a link is cut and the leade
     await user.click(user.link('Map'));
     await user.sees(`${DEVICES} documents on the map`);
     await expect(page.locator('.tail[points*=" "]')).toHaveCount(DEVICES);
+    // The fleet is on an island.
+    const grounds = () => Promise.all([-480, -100, 480].map((eastPx) => groundAt(page, eastPx)));
+    await expect.poll(grounds).toEqual(['sea', 'land', 'sea']);
     await expect(page.getByText('No document has')).toBeHidden();
     await user.fill('Filter', 'battery < 20');
     await page.keyboard.press('Enter');
@@ -78,10 +82,14 @@ test('the demo shows a fleet, and loses nothing when a link is cut and the leade
     await user.fill('Jump to', 'Hawk');
     await user.click(page.getByRole('option', { name: /^Hawk callsign of units:drone-1/ }));
     await expect(page.locator('.selected')).toContainText('Hawk');
+    await expect(user.link('Device drone-1')).toBeVisible();
     await user.sees(/Its trail has \d+ positions/);
     await page.getByRole('slider', { name: 'Time' }).fill('450');
     await page.waitForURL(/at=/);
     await user.sees(`${DEVICES} documents on the map`);
+    const past = `${FIELD}/documents/units:drone-1?at=${new URL(page.url()).searchParams.get('at')}`;
+    const { content } = await spare.api('GET', past, undefined, '');
+    await expect(page.locator('dt:text-is("sequence") + dd')).toHaveText(String(content.sequence));
     await user.click('Now');
     await expect(user.row('units:truck-1')).toContainText('silent');
     await inspect(user, 'demo-map');

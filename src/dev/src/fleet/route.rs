@@ -1,9 +1,9 @@
 //! Where a device is, and how full its battery is. Both depend only on the time, so a resumed demo needs no saved
 //! positions.
 
-/// The point that waypoints are relative to.
-const CENTER_LAT: f64 = 48.1;
-const CENTER_LON: f64 = 11.5;
+/// The point that waypoints are relative to. It is on Elba, whose whole coast the map shows without tiles.
+const CENTER_LAT: f64 = 42.78;
+const CENTER_LON: f64 = 10.28;
 const METERS_PER_DEGREE: f64 = 111_320.0;
 /// How long a battery lasts, in seconds.
 const BATTERY_LIFE_S: f64 = 2400.0;
@@ -93,9 +93,9 @@ mod tests {
             let Fix { lat, lon, speed, heading } = route.fix(time_s);
             (lat, lon, speed, heading)
         };
-        assert_eq!(at(29.0), (48.1, 11.5, 0.0, 0));
-        assert_eq!(at(80.0), (48.104_492, 11.5, 10.0, 0));
-        assert_eq!(at(180.0), (48.108_983, 11.493_274, 10.0, 270));
+        assert_eq!(at(29.0), (42.78, 10.28, 0.0, 0));
+        assert_eq!(at(80.0), (42.784_492, 10.28, 10.0, 0));
+        assert_eq!(at(180.0), (42.788_983, 10.273_880, 10.0, 270));
         assert_eq!(route.fix(300.0).heading, 135);
     }
 
@@ -108,7 +108,7 @@ mod tests {
                 let east = (to.lon - from.lon) * CENTER_LAT.to_radians().cos();
                 let meters = east.hypot(to.lat - from.lat) * METERS_PER_DEGREE;
                 assert!(meters < device.route.speed + 0.2, "{} at {time_s}", device.name);
-                assert!((11.3..11.8).contains(&to.lon) && (48.0..48.3).contains(&to.lat), "{to:?}");
+                assert!((10.0..10.5).contains(&to.lon) && (42.6..42.9).contains(&to.lat), "{to:?}");
             }
         }
     }
