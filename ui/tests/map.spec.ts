@@ -114,6 +114,8 @@ test('a link centers a unit with its values beside the map, also at the antimeri
     write('units:hawk', { callsign: 'Hawk', lat: -16.6, lon: 179.4, power: { battery }, note: '<b>low</b>' });
   await user.enter(site, `${path}/map?unit=units:hawk`);
   await user.sees("There is no document 'units:hawk'");
+  let deviceLookups = 0;
+  page.on('request', (request) => request.url().includes('units=true') && deviceLookups++);
   hawk(80);
   write('units:kite', { callsign: 'Kite', lat: -16.9, lon: -179.2 });
   await user.sees('2 documents on the map');
@@ -135,6 +137,7 @@ test('a link centers a unit with its values beside the map, also at the antimeri
   hawk(79);
   await expect(valueOf('power.battery')).toHaveText('79');
   await inspect(user, 'map-selection');
+  expect(deviceLookups).toBe(1);
 
   await user.click('Show all');
   await expect.poll(() => isCentered('Hawk')).toBe(false);

@@ -1,5 +1,6 @@
 <!-- @component A link to the device that a document describes. It renders nothing if there is none. -->
 <script lang="ts">
+  import { untrack } from 'svelte';
   import { readOnce } from '$lib/api/client';
   import Name from '$lib/components/Name.svelte';
   import { type Device, deviceName, devicePage } from '$lib/devices/presence';
@@ -21,7 +22,11 @@
   const app_id = $derived(formation);
   const key = $derived(document?.doc_id ?? [collection, id].filter(Boolean).join(':'));
   // The lookup scans the documents' keys, so it isn't repeated when the document changes.
-  const lookup = $derived(find(org_id, app_id, key));
+  const lookup = $derived.by(() => {
+    const target = [org_id, app_id, key] as const;
+    // A read uses the connection's clock, which changes every second.
+    return untrack(() => find(...target));
+  });
 
   async function find(org_id: string, app_id: string, key: string): Promise<Device | undefined> {
     const candidates = await readOnce(
