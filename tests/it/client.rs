@@ -98,6 +98,7 @@ fn responses_decode_into_their_types_without_loss() {
             get_document_status("acme", "field", "orders:1"), get_application_key("acme", "field"),
             get_sink_decoding("acme", &sink), get_audit_retention("acme"),
             get_sink_coverage("acme", &sink), explain_delivery("acme", &sink, "orders:1"),
+            list_recent_events("acme", &sink),
             preview_sink_update("acme", &sink, &typed(json!({"enabled": true}))),
             start_backfill("acme", &sink, &typed(json!({}))), dismiss_backfill("acme", &sink),
             start_rotation("acme", "field", &typed(json!({"authority": true}))), get_rotation("acme", "field"),

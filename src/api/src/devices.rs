@@ -2,15 +2,22 @@
 
 use axum::extract::State;
 use axum::http::Uri;
-use peat_gateway_api_types::query::{ListQuery, PeersQuery};
+use axum::response::{IntoResponse, Response};
+use peat_gateway_api_types::query::{ListQuery, PeersQuery, UnitsQuery};
 use peat_gateway_api_types::{
     DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate, RelayView,
 };
+use peat_gateway_control::documents::queries::Format;
+use peat_gateway_control::documents::units::devices_csv;
+use peat_gateway_control::{Call, Error, Page, Reply};
+use peat_gateway_host::internal::spawn_blocking;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
+use super::document_queries::file_headers;
 use super::presence::peer_paging;
+use super::problem::Failure;
 use super::request::{Body, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
 use super::selection::Selection;
@@ -19,6 +26,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
         .routes(routes!(get_presence, update_presence))
         .routes(routes!(list_devices))
+        .routes(routes!(export_devices))
         .routes(routes!(get_device, update_device))
         .routes(routes!(list_relays))
 }
@@ -62,19 +70,58 @@ async fn update_presence(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/devices",
     tag = "formations",
-    params(PeersQuery, ListQuery),
+    params(PeersQuery, ListQuery, UnitsQuery),
     responses((status = 200, body = [DevicePresenceView]))
 )]
 async fn list_devices(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     uri: Uri,
-    request: ReadRequest<(PeersQuery, ListQuery)>,
+    request: ReadRequest<(PeersQuery, ListQuery, UnitsQuery)>,
 ) -> HandlerResult<Vec<DevicePresenceView>> {
-    let (page, list) = request.parameters;
-    let all = api.service.devices.list(&request.call, (&org, &app)).await?;
+    let (page, list, units) = request.parameters;
+    let all = all_devices(&api, &request.call, &org, &app, units).await?;
     let (cursor, limit) = peer_paging(page)?;
     Selection::new(list, cursor.as_deref(), limit)?.respond(&uri, all, |device| device).await
+}
+
+/// Returns the devices that match a search as a CSV file.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/device-export",
+    tag = "formations",
+    params(ListQuery, UnitsQuery),
+    responses((status = 200, content((String = "text/csv"))))
+)]
+async fn export_devices(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    request: ReadRequest<(ListQuery, UnitsQuery)>,
+) -> Result<Response, Failure> {
+    let (list, units) = request.parameters;
+    let Reply { value: all, index } = all_devices(&api, &request.call, &org, &app, units).await?;
+    let selection = Selection::new(list, None, usize::MAX)?;
+    let banner = api.service.settings.banner().await?.map(|banner| banner.text);
+    let write = move || {
+        let devices = selection.rows(all.items);
+        devices_csv(&devices, units.units == Some(true), banner.as_deref())
+    };
+    let file = spawn_blocking(write).await.map_err(Error::internal)?.map_err(Error::internal)?;
+    Ok((file_headers(&format!("{org}-{app}-devices"), Format::Csv, index), file).into_response())
+}
+
+async fn all_devices(
+    api: &Api,
+    call: &Call,
+    org: &str,
+    app: &str,
+    query: UnitsQuery,
+) -> Result<Reply<Page<DevicePresenceView>>, Error> {
+    let mut all = api.service.devices.list(call, (org, app)).await?;
+    if query.units == Some(true) {
+        api.service.documents.add_units(call, org, app, &mut all.value.items).await?;
+    }
+    Ok(all)
 }
 
 /// Returns a device, by any of its node IDs or endpoint IDs, with its link and a week of contacts.
@@ -82,14 +129,19 @@ async fn list_devices(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/devices/{device}",
     tag = "formations",
+    params(UnitsQuery),
     responses((status = 200, body = DeviceDetail))
 )]
 async fn get_device(
     State(api): State<Api>,
     Ids((org, app, device)): Ids<(String, String, String)>,
-    request: ReadRequest<()>,
+    request: ReadRequest<UnitsQuery>,
 ) -> HandlerResult<DeviceDetail> {
-    let reply = api.service.devices.get(&request.call, (&org, &app), &device).await?;
+    let mut reply = api.service.devices.get(&request.call, (&org, &app), &device).await?;
+    if request.parameters.units == Some(true) {
+        let devices = std::slice::from_mut(&mut reply.value.presence);
+        api.service.documents.add_units(&request.call, &org, &app, devices).await?;
+    }
     Ok(ApiResponse::of(reply, |detail| detail))
 }
 

@@ -36,6 +36,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(query_documents))
         .routes(routes!(export_documents))
         .routes(routes!(list_document_versions))
+        .routes(routes!(export_document_versions))
 }
 
 fn query_page(page: PageQuery, with_total: bool) -> Result<QueryPage, Error> {
@@ -95,20 +96,29 @@ async fn export_documents(
     if let Some(banner) = api.service.settings.banner().await? {
         export.mark(banner.text);
     }
-    let (media_type, extension) = format.names();
-    let headers = [
-        (INDEX, index.to_string()),
+    let totals = [
         (HeaderName::from_static("x-peat-total"), export.total.to_string()),
         (HeaderName::from_static("x-peat-complete"), export.is_complete.to_string()),
+    ];
+    let headers = file_headers(&format!("{org}-{app}"), format, index);
+    let warnings = warnings_header(export.warnings());
+    Ok((headers, totals, warnings, body_of(export)).into_response())
+}
+
+/// Returns the headers of a file that shows the state at a log index.
+pub(super) fn file_headers(stem: &str, format: Format, index: u64) -> [(HeaderName, String); 4] {
+    let (media_type, extension) = format.names();
+    // A document's key may have any character, and a header may not.
+    let stem = stem.replace(|one: char| !one.is_ascii_alphanumeric() && !"._".contains(one), "-");
+    [
+        (INDEX, index.to_string()),
         (header::CONTENT_TYPE, media_type.to_owned()),
         (header::CACHE_CONTROL, "no-store".to_owned()),
         (
             header::CONTENT_DISPOSITION,
-            format!("attachment; filename=\"{org}-{app}-{index}.{extension}\""),
+            format!("attachment; filename=\"{stem}-{index}.{extension}\""),
         ),
-    ];
-    let warnings = warnings_header(export.warnings());
-    Ok((headers, warnings, body_of(export)).into_response())
+    ]
 }
 
 /// Lists the first warnings as JSON in ASCII, because they quote the request.
@@ -167,4 +177,31 @@ async fn list_document_versions(
     let next =
         reply.value.1.as_deref().map(|cursor| next_page_url(&uri, "cursor", cursor_after(cursor)));
     Ok(ApiResponse::of(reply, |(versions, _)| versions).with_next_page(next))
+}
+
+/// Returns a document's known versions as a file, oldest first. In GeoJSON, a unit's track has a point for each version.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions/export",
+    tag = "documents",
+    params(VersionsQuery, QueryFormatQuery),
+    responses((
+        status = 200,
+        content((String = "application/x-ndjson"), (String = "text/csv"), (String = "application/geo+json"))
+    ))
+)]
+async fn export_document_versions(
+    State(api): State<Api>,
+    Ids((org, app, key)): Ids<(String, String, String)>,
+    request: ReadRequest<(VersionsQuery, QueryFormatQuery)>,
+) -> Result<Response, Failure> {
+    let (query, format) = request.parameters;
+    let format = Format::parse(format.format.as_deref()).map_err(Error::from)?;
+    let banner = api.service.settings.banner().await?.map(|banner| banner.text);
+    let Reply { value: file, index } = api
+        .service
+        .documents
+        .export_versions(&request.call, (&org, &app), &key, &query, format, banner)
+        .await?;
+    Ok((file_headers(&format!("{org}-{app}-{key}"), format, index), file).into_response())
 }

@@ -3,6 +3,7 @@
 pub use crate::erasures::{DeliveryHistory, Erased, Reach, due_erasures};
 pub use crate::outbox::{Message, Outbox};
 pub use crate::preflight::check_sink;
+pub use crate::recent::{RecentError, recent_events};
 pub use crate::retry::retry_delay;
 pub use crate::snapshot::document as snapshot;
 pub use crate::startup::run_within;

@@ -36,6 +36,7 @@
 //! * `attempt_log`: a sink's recent attempts, replicated so that any node can report them.
 //! * `committer`, `trimmer`: commit cursors and trim the journal in the replicated state.
 //! * `verify`: compares a destination with the documents. `gate` keeps its repairs in order with deliveries.
+//! * `recent`: reads a sink's latest deliveries back from the journal.
 //! * `preflight`: checks on any node whether it could deliver to a sink.
 //! * `journal`: the interface to the cluster.
 //! * `sinks`: the destinations. They depend neither on Raft nor on one another.
@@ -65,6 +66,7 @@ mod open;
 mod outbox;
 mod preflight;
 mod progress;
+mod recent;
 pub mod redaction;
 mod render;
 mod replay;

@@ -157,6 +157,7 @@ operations! {
     query_documents(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/query" => QueryResult;
     export_documents(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/query/export" => Stream;
     list_document_versions(org_id, app_id, document_id): GET "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions" => Vec<ObservedVersion>;
+    export_document_versions(org_id, app_id, document_id): GET "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions/export" => Stream;
     list_document_changes(org_id, app_id, document_id): GET "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/changes" => Vec<DocumentChange>;
 
     list_all_enrollments(): GET "/enrollments" => Vec<InboxEntry>;
@@ -202,6 +203,7 @@ operations! {
     get_presence(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/presence" => FormationPresence;
     update_presence(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}/presence" body PresenceUpdate => FormationPresence;
     list_devices(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/devices" => Vec<DevicePresenceView>;
+    export_devices(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/device-export" => Stream;
     get_device(org_id, app_id, device): GET "/orgs/{org_id}/formations/{app_id}/devices/{device}" => DeviceDetail;
     update_device(org_id, app_id, device): PATCH "/orgs/{org_id}/formations/{app_id}/devices/{device}" body PresenceUpdate => DeviceDetail;
     list_relays(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/relays" => Vec<RelayView>;
@@ -299,6 +301,7 @@ operations! {
     dismiss_backfill(org_id, sink_id): DELETE "/orgs/{org_id}/sinks/{sink_id}/backfill" => SinkCoverage;
     get_sink_coverage(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/coverage" => SinkCoverage;
     explain_delivery(org_id, sink_id, document_id): GET "/orgs/{org_id}/sinks/{sink_id}/deliveries/{document_id}" => Vec<DeliveryExplanation>;
+    list_recent_events(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/recent-events" => RecentEvents;
     preview_sink_update(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/preview" body SinkPatch => SinkUpdatePreview;
     decide_repair(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/repair" body RepairDecision => SinkCoverage;
     get_credential_names(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/credentials" => CredentialNames;

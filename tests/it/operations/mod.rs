@@ -7,6 +7,9 @@ mod presence;
 #[cfg(feature = "webhook")]
 mod problems;
 mod queries;
+#[cfg(feature = "webhook")]
+mod recent_events;
+mod units;
 
 #[cfg(feature = "webhook")]
 mod webhooks {

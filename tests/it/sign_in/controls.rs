@@ -214,6 +214,9 @@ fn pages_exports_and_bundles_carry_the_banner_as_text() {
         for path in ["/cluster/audit/export?format=csv", &format!("{documents}csv"), &own_field] {
             assert_marked_csv(&export(path).await);
         }
+        for route in ["device-export", "documents/sensors:one/versions/export?format=csv"] {
+            assert_marked_csv(&export(&format!("/orgs/acme/formations/field/{route}")).await);
+        }
         let features: Value =
             serde_json::from_str(&export(&format!("{documents}geojson")).await).unwrap();
         assert_eq!(features["classification_banner"], BANNER);

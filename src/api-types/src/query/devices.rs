@@ -74,3 +74,14 @@ fn trimmed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<RequestS
     let text = Option::<String>::deserialize(deserializer)?;
     text.map(|text| RequestState::deserialize(StrDeserializer::new(text.trim()))).transpose()
 }
+
+/// Whether to describe devices by their documents.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct UnitsQuery {
+    /// Adds each device's `unit`: its callsign, position and latest values. A search then also finds callsigns and the
+    /// keys of these documents. Requires `document:read`, and is audited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub units: Option<bool>,
+}

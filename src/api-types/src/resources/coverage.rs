@@ -1,6 +1,7 @@
 //! API types for what a sink lacks, for backfills, and for the consequences of a change to a sink.
 
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 /// What a sink's destination lacks, and what is being done about it.
@@ -106,4 +107,36 @@ pub struct SinkUpdatePreview {
     pub warnings: Vec<String>,
     /// Why the destination will lack documents until a backfill; null if it won't.
     pub backfill_reason: Option<String>,
+}
+
+/// The latest events that a sink has delivered, as far as the journal still has them.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RecentEvents {
+    /// Up to 50 events, newest first.
+    pub events: Vec<RecentEvent>,
+    /// Whether the search reached its limit before it had found 50, so that the journal may have earlier ones.
+    pub truncated: bool,
+}
+
+/// An event of the journal that a sink has delivered.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RecentEvent {
+    /// The event's position in the organization's journal.
+    pub sequence: u64,
+    /// The document's formation.
+    pub app_id: String,
+    /// The document's key.
+    pub document_id: String,
+    /// `change`, `snapshot`, `tombstone` or `presence`.
+    pub kind: String,
+    /// Unix time in ms at which the gateway observed the event.
+    pub timestamp_ms: u64,
+    /// The event with the sink's current payload and redaction, but never decrypted. Null if it exceeds 64 KiB, or if the
+    /// journal lacks the whole document that these settings need.
+    #[schema(value_type = Option<Value>)]
+    pub body: Option<Box<RawValue>>,
+    /// Whether the sink's settings have changed since, so that the destination received the event in another form.
+    pub reformatted: bool,
 }

@@ -1,9 +1,12 @@
 //! API types for the presence of devices.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use utoipa::ToSchema;
 
-use crate::LinkView;
+use crate::{GeoPosition, LinkView};
 
 /// Whether a device is in contact.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -53,6 +56,33 @@ pub struct DevicePresenceView {
     /// Unix time in ms since which its link's traffic is far out of proportion to its changes; null if it isn't.
     #[serde(default)]
     pub excess_traffic_since: Option<u64>,
+    /// What its documents report. Present only if the request has `units=true` and the device has such a document.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit: Option<DeviceUnit>,
+    /// The IDs by which the key of a document can name it, whatever the caller may see. They are never sent.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub known_ids: Vec<String>,
+}
+
+/// What a device's heartbeat and its position document report about it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct DeviceUnit {
+    /// The field `callsign`, or else `name`.
+    pub callsign: Option<String>,
+    /// The position in its heartbeat, or else in its newest document that has one.
+    pub position: Option<GeoPosition>,
+    /// The key of the document that has the position, or else of the heartbeat.
+    pub doc_id: String,
+    /// Unix time in ms at which the gateway observed the latest version of that document.
+    pub last_modified: u64,
+    /// Up to 24 numbers, booleans and short texts of the two documents, by their dotted paths.
+    pub values: BTreeMap<String, Value>,
+    /// The keys of its heartbeat and of its documents with a position, up to 20.
+    pub documents: Vec<String>,
 }
 
 /// One of the keys that a device has had.

@@ -28,7 +28,7 @@ pub(super) trait Row: Send + Sized + 'static {
     /// The fields that `sort` accepts. The first is the default.
     const FIELDS: &'static [Field<Self>];
 
-    /// Returns an ID that is unique in the listing, and that orders rows with equal values.
+    /// Returns an ID that is unique in the listing, and that orders rows whose default field is equal too.
     fn id(&self) -> String;
 
     /// Returns the texts that `q` searches.
@@ -58,12 +58,12 @@ impl<R> Field<R> {
 #[serde(untagged)]
 pub(super) enum Key {
     Number(u64),
-    /// In lowercase.
+    /// In lowercase, with its numbers encoded so that they sort by value.
     Text(String),
 }
 
-/// A row's value of the sort field, and its ID.
-type Position = (Key, String);
+/// A row's values of the sort field and of the default one, and its ID.
+type Position = (Key, Key, String);
 
 /// The validated search, filters, order and page of a request.
 pub(super) struct Selection<R: Row> {
@@ -146,6 +146,11 @@ impl<R: Row> Selection<R> {
         Ok(response.with_next_page(next).with_total(total))
     }
 
+    /// Returns the rows of the requested page, in order.
+    pub(super) fn rows(&self, all: Vec<R>) -> Vec<R> {
+        self.select(all.into_iter()).rows
+    }
+
     /// Filters and sorts the rows, and returns the requested page.
     fn select(&self, rows: impl Iterator<Item = R>) -> SelectedPage<R> {
         let mut page = BTreeMap::new();
@@ -153,7 +158,7 @@ impl<R: Row> Selection<R> {
         let mut has_more = false;
         for row in rows.filter(|row| self.matches(row)) {
             total += 1;
-            let position = ((self.sort.read)(&row), row.id());
+            let position = ((self.sort.read)(&row), (R::FIELDS[0].read)(&row), row.id());
             let follows = |after: &Position| {
                 if self.is_descending { position < *after } else { position > *after }
             };

@@ -3,8 +3,8 @@
 use axum::extract::State;
 use peat_gateway_api_types::query::DeliveryQuery;
 use peat_gateway_api_types::{
-    BackfillBody, DeliveryExplanation, RepairDecision, SinkCoverage, SinkPatch, SinkSpec,
-    SinkUpdatePreview,
+    BackfillBody, DeliveryExplanation, RecentEvents, RepairDecision, SinkCoverage, SinkPatch,
+    SinkSpec, SinkUpdatePreview,
 };
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -17,6 +17,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
         .routes(routes!(get_sink_coverage))
         .routes(routes!(explain_delivery))
+        .routes(routes!(list_recent_events))
         .routes(routes!(start_backfill, dismiss_backfill))
         .routes(routes!(decide_repair))
         .routes(routes!(preview_sink_update))
@@ -54,6 +55,23 @@ async fn explain_delivery(
 ) -> HandlerResult<Vec<DeliveryExplanation>> {
     let document = (request.parameters.app_id.as_deref(), key.as_str());
     let reply = api.service.sinks.explain(&request.call, (&org, &sink), document).await?;
+    Ok(ApiResponse::of(reply, |view| view))
+}
+
+/// Lists the latest events that a sink has delivered. They are read from the journal, with the sink's filter and redaction
+/// applied, so snapshots from a backfill or a catch-up aren't among them.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/sinks/{sink_id}/recent-events",
+    tag = "sinks",
+    responses((status = 200, body = RecentEvents))
+)]
+async fn list_recent_events(
+    State(api): State<Api>,
+    Ids((org, sink)): Ids<(String, String)>,
+    request: ReadRequest<()>,
+) -> HandlerResult<RecentEvents> {
+    let reply = api.service.sinks.recent_events(&request.call, &org, &sink).await?;
     Ok(ApiResponse::of(reply, |view| view))
 }
 

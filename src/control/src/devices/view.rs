@@ -40,6 +40,7 @@ impl<'v> Viewer<'v> {
         view.endpoint_id = device.key.to_string();
         view.node_id =
             device.known_node_id().filter(|_| self.sees_certificates).map(ToString::to_string);
+        view.known_ids = device.ids().collect();
         view.state = state.word().to_owned();
         let reason = self.roster.reason(device);
         view.reason = reason.map(|reason| reason.word().to_owned());

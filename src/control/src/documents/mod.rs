@@ -12,7 +12,10 @@ mod open_listings;
 pub mod queries;
 mod query_thread;
 mod turns;
+#[doc(hidden)]
+pub mod units;
 pub(crate) mod version_fields;
+mod version_list;
 
 pub use peat_gateway_api_types::DocumentView;
 use peat_gateway_documents::{self as documents, LoadedDocument};

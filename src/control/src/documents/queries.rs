@@ -1,17 +1,16 @@
-//! Runs document queries and exports, and lists the versions of a document. (ADR 0069)
+//! Runs document queries and exports. (ADR 0069)
 
 use std::time::{Duration, Instant};
 
-use peat_gateway_api_types::query::{ContentQuery, VersionsQuery};
+use peat_gateway_api_types::query::ContentQuery;
 use peat_gateway_api_types::{DocumentView, ObservedVersion, QueryResult, QueryWarning};
 use peat_gateway_documents::AsOf;
 pub use peat_gateway_documents::query::Format;
-use peat_gateway_documents::query::{Export, Extent, Fields, Query, Scan, Source};
+use peat_gateway_documents::query::{Export, Extent, Query, Scan, Source};
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::record::AuditAction;
 
 use super::Documents;
-use super::lifecycle::document_key;
 use super::open_listings::ViewId;
 use super::query_thread::Session;
 use crate::access::{Authenticator, Operation, Resource, authorize};
@@ -20,15 +19,13 @@ use crate::store::Store;
 use crate::{Call, Caller, Error, Kind, Reply, Snapshot};
 
 /// A query that has to examine everything fails after this long.
-const SCAN_TIME_MAX: Duration = Duration::from_secs(20);
+pub(super) const SCAN_TIME_MAX: Duration = Duration::from_secs(20);
 /// Any other query returns what it has found after this long, with a cursor to continue from.
 const PAGE_TIME_MAX: Duration = Duration::from_secs(5);
 /// The time for describing a page's documents, after which the page is cut short.
 const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(2);
 /// An export ends after this long, because its view keeps old rows on the disk.
 const EXPORT_TIME_MAX: Duration = Duration::from_secs(1800);
-/// Size of the content at which a page of versions is cut short.
-const PAGE_BYTES: usize = 4 << 20;
 /// The cluster version since which every node understands a cursor that names its view.
 const VIEW_CURSORS_FROM: u16 = 10;
 const VIEW_CHANGED: &str = "documents have changed since the previous page, whose view this node doesn't have, so a match may \
@@ -164,62 +161,8 @@ impl Documents {
         })
     }
 
-    /// Returns a document's current version and the earlier ones that are known, newest first.
-    ///
-    /// # Errors
-    /// `not_found`, `invalid_query`, `overloaded`.
-    pub async fn versions(
-        &self,
-        call: &Call,
-        ids: (&str, &str),
-        key: &str,
-        request: (VersionsQuery, QueryPage),
-    ) -> Result<Reply<VersionPage>, Error> {
-        let (org, app) = ids;
-        let (parameters, page) = request;
-        authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let key = document_key(key)?;
-        let fields = Fields::parse(parameters.fields.as_deref())?;
-        let before = page.cursor.as_deref().map(serde_json::from_str::<(u64, u64)>).transpose();
-        let before = before.map_err(|_| {
-            Error::new(Kind::Invalid, "invalid_query", "the cursor belongs to another listing")
-        })?;
-        let from = parameters.from.unwrap_or(0);
-        let until = parameters.until.unwrap_or(u64::MAX);
-        let (session, index) = self.begin(call, org, app, "document", key.as_str()).await?;
-        let list = move |source: &mut Source<'_>, _| {
-            let head =
-                source.head(&key)?.ok_or_else(|| Error::not_found("document", key.as_str()))?;
-            let current = (before.is_none() && head.last_modified <= until)
-                .then(|| source.version((&key, &head), None));
-            let mut found = Vec::from_iter(
-                current
-                    .transpose()?
-                    .flatten()
-                    .map(|version| ((u64::MAX, head.document_sequence), version)),
-            );
-            let mut bytes = 0;
-            let mut has_more = false;
-            source.scan_past(&key, before, until, |position @ (superseded_at, _), version| {
-                has_more =
-                    superseded_at > from && (found.len() >= page.limit || bytes >= PAGE_BYTES);
-                let is_listed = superseded_at > from && !has_more;
-                bytes += version.json.as_ref().map_or(0, |json| json.len());
-                found.extend(is_listed.then_some((position, version)));
-                is_listed
-            })?;
-            let cursor = found
-                .last()
-                .filter(|_| has_more)
-                .map(|(position, _)| serde_json::json!(position).to_string());
-            let rows = found.iter().map(|(_, version)| source.describe(&key, version, &fields));
-            Ok((rows.collect::<Result<_, _>>()?, cursor))
-        };
-        Ok(Reply { value: session.step(list).await?.1, index })
-    }
-
     /// Records a read for the audit log, and takes a view and a place in the queue.
-    async fn begin(
+    pub(super) async fn begin(
         &self,
         call: &Call,
         org: &str,

@@ -271,8 +271,8 @@ pub(super) fn authorize_destination(call: &Call, org: &str, kind: &SinkKind) -> 
 /// A stored sink with its encrypted credentials.
 pub(super) struct StoredSink {
     pub(super) sink: Sink,
-    sealed: Option<SealedSecret>,
-    seal_domain: [u8; 16],
+    pub(super) sealed: Option<SealedSecret>,
+    pub(super) seal_domain: [u8; 16],
 }
 
 /// Validates a sink's credentials. A sink that signs uses the given secret, or else the previous one. If there

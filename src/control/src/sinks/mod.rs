@@ -11,6 +11,7 @@ pub(super) mod kept_credentials;
 pub(super) mod ownership;
 pub(super) mod payload;
 mod preview;
+mod recent;
 pub(crate) mod request;
 mod responses;
 pub mod status;

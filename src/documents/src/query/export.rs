@@ -1,5 +1,6 @@
-//! Writes all matches of a finished scan as a file, in parts.
+//! Writes documents as a file: all matches of a finished scan in parts, or the versions of one document.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
@@ -9,7 +10,8 @@ use serde_json::json;
 use serde_json::value::to_raw_value;
 
 use super::fields::{self, COLUMNS_MAX};
-use super::{Extent, InvalidQuery, Query, Scan, Source, invalid};
+use super::scan::add_columns;
+use super::{Extent, Fields, InvalidQuery, Query, Scan, Source, invalid};
 use crate::Error;
 
 /// Maximum number of documents per export, whose keys are held in memory.
@@ -20,6 +22,8 @@ const PART_DOCUMENTS_MAX: usize = 2000;
 const METADATA: [&str; 2] = ["doc_id", "last_modified"];
 /// The number of digits that a spreadsheet keeps of a number.
 const SPREADSHEET_DIGITS_MAX: usize = 15;
+/// Without this at its start, Excel misreads a CSV file whose text isn't ASCII.
+pub(super) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// The file format of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,9 +78,16 @@ impl Format {
 /// An export in progress.
 pub struct Export {
     scan: Scan,
+    file: File,
+}
+
+/// A file that is written in parts.
+struct File {
     format: Format,
     columns: Vec<String>,
     banner: Option<String>,
+    /// Whether each row is another document, so that its key can be the ID of a GeoJSON feature.
+    has_unique_keys: bool,
     has_begun: bool,
     has_rows: bool,
 }
@@ -95,15 +106,9 @@ impl Export {
             );
             return Err(invalid("filter", problem));
         }
-        if scan.columns.len() > COLUMNS_MAX {
-            let problem = format!(
-                "is required, because the documents have more than {COLUMNS_MAX} different fields"
-            );
-            return Err(invalid("fields", problem));
-        }
-        let mut columns = scan.query.fields.0.clone();
-        columns.extend(std::mem::take(&mut scan.columns));
-        Ok(Self { scan, format, columns, banner: None, has_begun: false, has_rows: false })
+        let found = std::mem::take(&mut scan.columns);
+        let file = File::new(format, &scan.query.fields, found)?;
+        Ok(Self { scan, file })
     }
 
     /// Adds the classification banner's text: as the last column of CSV, or as a foreign member of GeoJSON.
@@ -111,7 +116,7 @@ impl Export {
     /// Internal: not part of the API.
     #[doc(hidden)]
     pub fn mark(&mut self, banner: String) {
-        self.banner = Some(banner);
+        self.file.banner = Some(banner);
     }
 
     /// Returns the scan, for its totals.
@@ -121,7 +126,7 @@ impl Export {
 
     /// Whether the last part has been returned.
     pub fn is_done(&self) -> bool {
-        self.has_begun && self.scan.found.is_empty()
+        self.file.has_begun && self.scan.found.is_empty()
     }
 
     /// Returns the next part, which is cut short at the deadline.
@@ -134,14 +139,63 @@ impl Export {
         deadline: Instant,
     ) -> Result<Vec<u8>, Error> {
         let rows = self.scan.take(source, PART_DOCUMENTS_MAX, deadline)?;
+        self.file.part(&rows, self.scan.found.is_empty()).map_err(Error::internal)
+    }
+}
+
+/// Returns a file with versions of one document, such as a unit's track. The inner error is that of the writer.
+///
+/// # Errors
+/// There are too many columns.
+pub fn versions_file(
+    versions: &[ObservedVersion],
+    format: Format,
+    fields: &Fields,
+    banner: Option<String>,
+) -> Result<io::Result<Vec<u8>>, InvalidQuery> {
+    let mut found = BTreeSet::new();
+    if format == Format::Csv && fields.0.is_empty() {
+        let contents =
+            versions.iter().filter_map(|one| serde_json::from_str(one.content.get()).ok());
+        // A deletion has no content.
+        for content in contents.filter(|content: &serde_json::Value| !content.is_null()) {
+            add_columns(&mut found, None, &content);
+        }
+    }
+    let mut file = File { banner, has_unique_keys: false, ..File::new(format, fields, found)? };
+    Ok(file.part(versions, true))
+}
+
+impl File {
+    /// Starts a file whose columns are the chosen fields, or else those that were found in the documents.
+    fn new(format: Format, chosen: &Fields, found: BTreeSet<String>) -> Result<Self, InvalidQuery> {
+        if found.len() > COLUMNS_MAX {
+            let problem = format!(
+                "is required, because the documents have more than {COLUMNS_MAX} different fields"
+            );
+            return Err(invalid("fields", problem));
+        }
+        Ok(Self {
+            format,
+            columns: chosen.0.iter().cloned().chain(found).collect(),
+            banner: None,
+            has_unique_keys: true,
+            has_begun: false,
+            has_rows: false,
+        })
+    }
+
+    fn part(&mut self, rows: &[ObservedVersion], is_last: bool) -> io::Result<Vec<u8>> {
         let is_first = !std::mem::replace(&mut self.has_begun, true);
         let mut part = Vec::new();
         match self.format {
-            Format::Ndjson => rows.iter().try_for_each(|row| write_line(&mut part, row)),
-            Format::Csv => self.write_csv(&mut part, &rows, is_first),
-            Format::Geojson => self.write_geojson(&mut part, &rows, is_first),
+            Format::Ndjson => rows.iter().try_for_each(|row| write_line(&mut part, row))?,
+            Format::Csv => self.write_csv(&mut part, rows, is_first)?,
+            Format::Geojson => self.write_geojson(&mut part, rows, is_first)?,
         }
-        .map_err(Error::internal)?;
+        if is_last && self.format == Format::Geojson {
+            part.extend(b"\n]}\n");
+        }
         self.has_rows |= !rows.is_empty();
         Ok(part)
     }
@@ -153,11 +207,9 @@ impl Export {
         is_first: bool,
     ) -> io::Result<()> {
         if is_first {
-            // Without the byte order mark, Excel misreads text that isn't ASCII.
-            part.extend("\u{feff}".as_bytes());
+            part.extend(BYTE_ORDER_MARK);
         }
-        let mut table =
-            csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(part);
+        let mut table = csv_writer(part);
         if is_first {
             let is_taken = |name: &str| self.columns.iter().any(|column| column == name);
             let banner = self.banner.as_ref().map(|_| BANNER_FIELD);
@@ -210,19 +262,20 @@ impl Export {
             }
             let separator = if !self.has_rows && at == 0 { "" } else { "," };
             let geometry = json!(point);
-            let head =
-                format!(r#"{{"type":"Feature","id":{key},"geometry":{geometry},"properties":"#);
+            let id = if self.has_unique_keys { format!(r#""id":{key},"#) } else { String::new() };
+            let head = format!(r#"{{"type":"Feature",{id}"geometry":{geometry},"properties":"#);
             part.extend(
                 [separator, "\n", &head, &serde_json::to_string(&properties)?, "}"]
                     .concat()
                     .bytes(),
             );
         }
-        if self.is_done() {
-            part.extend(b"\n]}\n");
-        }
         Ok(())
     }
+}
+
+pub(super) fn csv_writer(file: &mut Vec<u8>) -> csv::Writer<&mut Vec<u8>> {
+    csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(file)
 }
 
 fn write_line(part: &mut Vec<u8>, row: &ObservedVersion) -> io::Result<()> {
@@ -242,7 +295,7 @@ fn own_name(path: &str, reserved: &[&str], is_taken: impl Fn(&str) -> bool) -> S
 }
 
 /// Keeps a spreadsheet from evaluating text, or from turning it into a number that loses digits.
-fn text_cell(text: &str) -> String {
+pub(super) fn text_cell(text: &str) -> String {
     let trimmed = text.trim();
     let bare = trimmed.strip_prefix(['-', '+']).unwrap_or(trimmed);
     let is_number =
@@ -266,6 +319,6 @@ fn cell(json: String) -> String {
     }
 }
 
-fn time(unix_ms: u64) -> String {
+pub(super) fn time(unix_ms: u64) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(unix_ms)).to_string()
 }

@@ -308,7 +308,7 @@ impl Scan {
 }
 
 /// Adds the dotted paths of everything that isn't an object, until there are too many.
-fn add_columns(columns: &mut BTreeSet<String>, path: Option<String>, value: &Value) {
+pub(super) fn add_columns(columns: &mut BTreeSet<String>, path: Option<String>, value: &Value) {
     match value {
         _ if columns.len() > COLUMNS_MAX => {}
         Value::Object(members) => members.iter().for_each(|(name, value)| {

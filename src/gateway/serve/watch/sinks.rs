@@ -182,7 +182,9 @@ fn tenant_problems(sample: &SinkSample) -> Vec<TenantProblem> {
         let mut problem = Problem::diagnosed(ProblemKind::SINKS, diagnosis).about(subject);
         let headline = if state == SinkState::Refusing { Condition::Failing } else { condition };
         problem.details.title = Some(format!("Sink {name} ({org}) {}", headline.predicate()));
-        problem.details.page = Some(format!("/orgs/{org}/sinks/{id}"));
+        let has_letters = state == SinkState::Refusing || cursor.letters.is_some();
+        let tab = if has_letters { "/dead-letters" } else { "" };
+        problem.details.page = Some(format!("/orgs/{org}/sinks/{id}{tab}"));
         problem.details.since =
             sink.halt.map(|halt| halt.since).or_else(|| failure.map(|failure| failure.since));
         problem.details.is_critical = matches!(state, SinkState::Suspended | SinkState::Off);
