@@ -178,3 +178,33 @@ fn a_certificate_without_its_key_fails_startup_and_names_the_file() {
         assert!(log.contains(text(&fixture.files.join(KEY))), "{log}");
     });
 }
+
+#[test]
+fn cli_reports_a_wrong_url_scheme_and_that_nothing_changed() {
+    support::runtime().block_on(async {
+        let mut fixture = Fixture::prepare(&TestCa::new("api"));
+        fixture.cluster.start_all();
+        wait_for("the node", TIMEOUT, || {
+            let ready = fixture.run("ready");
+            std::future::ready(if ready.code == 0 { Ok(()) } else { Err(ready) })
+        })
+        .await;
+        let plain = Cluster::start_relaxed(1).await;
+        let plain_url = plain.nodes[0].url();
+        for (wrong, right) in [
+            (format!("http://{}", fixture.address()), fixture.url()),
+            (plain_url.replace("http:", "https:"), plain_url),
+        ] {
+            // A read, a write and a stream.
+            for line in ["org list", "org create acme", "audit export"] {
+                let error = fixture.run_at(&wrong, line).failed(6);
+                assert!(
+                    error.contains(&format!("scheme is probably wrong; try {right}")),
+                    "{error}"
+                );
+            }
+        }
+        let error = fixture.run_at(&fixture.address(), "org list").failed(2);
+        assert!(error.contains("start it with https://"), "{error}");
+    });
+}

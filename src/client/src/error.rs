@@ -67,6 +67,22 @@ impl Error {
     }
 }
 
+/// Explains an error that means that the server speaks the other one of HTTP and HTTPS, and so has read no request.
+pub(crate) fn wrong_scheme(error: &reqwest::Error) -> Option<String> {
+    let url = error.url()?;
+    // reqwest doesn't expose the kinds of these errors from rustls and hyper.
+    let (symptom, problem, scheme) = match url.scheme() {
+        "https" => ("corrupt message of type InvalidContentType", "doesn't use TLS", "http"),
+        _ => ("invalid HTTP version parsed", "doesn't respond with plain HTTP", "https"),
+    };
+    let address = format!("{}:{}", url.host_str()?, url.port_or_known_default()?);
+    root_cause(error).contains(symptom).then(|| {
+        format!(
+            "the server {problem}, so the URL's scheme is probably wrong; try {scheme}://{address}"
+        )
+    })
+}
+
 /// Returns the root cause. reqwest's own message reports only that a request failed, and its URL.
 pub(crate) fn root_cause(error: &reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = error;

@@ -76,6 +76,8 @@ impl Builder {
 fn base_url(text: &str) -> Result<Url, Error> {
     match Url::parse(text) {
         Ok(url) if matches!(url.scheme(), "http" | "https") && url.has_host() => Ok(url),
-        _ => Err(Error::Usage(format!("{text:?} is not an http or https URL"))),
+        _ => Err(Error::Usage(format!(
+            "{text:?} is not an http or https URL; start it with https:// or http://"
+        ))),
     }
 }

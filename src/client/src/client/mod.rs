@@ -17,7 +17,7 @@ use serde_json::Value;
 use zeroize::Zeroizing;
 
 pub use self::builder::Builder;
-use crate::error::root_cause;
+use crate::error::{root_cause, wrong_scheme};
 use crate::request::Parts;
 use crate::response::{Content, read, unexpected};
 use crate::{Error, Request, Response, Stream};
@@ -144,7 +144,9 @@ impl Client {
                     return Ok(Stream { response, url: base.clone() });
                 }
                 Ok(Ok(response)) => return Err(self.read_error(base, response).await),
-                Ok(Err(error)) => reason = Some(root_cause(&error)),
+                Ok(Err(error)) => {
+                    reason = wrong_scheme(&error).or_else(|| Some(root_cause(&error)))
+                }
                 Err(_) => reason = Some("the request timed out".to_owned()),
             }
         }
@@ -208,7 +210,8 @@ impl Client {
                 Err(error) if error.is_builder() => {
                     return Err(permanent(Error::Usage(root_cause(&error))));
                 }
-                // A write is known to have had no effect only if the connection was never established.
+                Err(error) if let Some(why) = wrong_scheme(&error) => reason = Some(why),
+                // Otherwise, a write is known to have had no effect only if the connection was never established.
                 Err(error) if error.is_connect() || !parts.is_write() => {
                     reason = Some(root_cause(&error));
                 }
