@@ -30,7 +30,7 @@ fn cases() -> Vec<(String, u32, &'static str)> {
         ),
         ("sinsk: []".into(), 7, "unknown field `sinsk`"),
         ("display_name: Again".into(), 7, "duplicate"),
-        ("quotas:|  max_formations: many".into(), 8, "u32"),
+        ("quotas:|  max_formations: many".into(), 8, "expected a whole number from 0 to"),
         ("quotas: {max_journal_bytes: 512}".into(), 5, "in bytes"),
         ("history_retention: {max_age_ms: 30}".into(), 5, "milliseconds"),
         ("history_retention:|  max_age_ms: 30x".into(), 8, "such as 12h or 30d"),
@@ -89,6 +89,26 @@ fn invalid_files_name_file_and_line_and_change_nothing() {
         }
         for (text, message) in [
             ("# A failed export.\n", "<stdin>:1: the file has no configuration"),
+            ("version: \"1\"\n", "<stdin>:1:10: expected a whole number from 0 to 4294967295, without quotes"),
+            ("version: 1\nall_organizations: 'true'\n", "<stdin>:2:20: expected `true` or `false`"),
+            ("version:1\n", "<stdin>:1:1: expected fields in the form `name: value`"),
+            ("version: 1\norganizations: a\n", "<stdin>:2:16: expected a list"),
+            ("version: 1\norganizations:\n- org_id: [a]\n", "<stdin>:3:11: expected a single value"),
+            ("version:\u{a0}1\n", "<stdin>:1:9: YAML reads a no-break space (U+00A0) as text"),
+            ("version\u{200b}: 1\n", "<stdin>:1:8: YAML reads an invisible character (U+200B)"),
+            (
+                "version: 1\norganizations:\n- display_name: A\u{a0}B\n  org_id: a\n- org_id:\u{2003}b\n",
+                "<stdin>:5:10: YAML reads a special space (U+2003)",
+            ),
+            (
+                "version: 1\norganizations:\n- org_id: a\n\u{a0}\u{a0}display_name: A\n",
+                "<stdin>:4:1: YAML reads a no-break space",
+            ),
+            // A no-break space in a value is valid, so it isn't blamed for another mistake.
+            (
+                "version: 1\norganizations:\n- {org_id: a, display_name: A\u{a0}B, sinsk: []}\n",
+                "unknown field `sinsk`",
+            ),
             ("version: 2\n", "<stdin>:1: this build reads `version: 1`"),
             ("version: 1\norganizations:\n\t- org_id: a\n", "<stdin>:3:"),
             (

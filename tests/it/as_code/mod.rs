@@ -22,6 +22,7 @@ use serde_json::Value;
 use crate::support::api::Api;
 use crate::support::cli::{CommandOutput, finish};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster, command};
+use crate::support::webhook::Receiver;
 
 /// A node, and a directory in which an operator runs commands against it.
 struct Site {
@@ -108,11 +109,26 @@ fn assert_has(text: &str, parts: &[&str]) {
 #[test]
 #[cfg(feature = "oidc")]
 fn page_on_configuration_as_code_runs_as_written() {
-    const PAGE: &str = "configuration-as-code.md";
-    let page =
-        std::fs::read_to_string(crate::support::root().join("docs/operations").join(PAGE)).unwrap();
-    let (example, _) = page.split_once("```yaml\n").unwrap().1.split_once("```").unwrap();
     let directory = tempfile::tempdir().unwrap();
-    std::fs::write(directory.path().join("acme.yaml"), example).unwrap();
-    crate::membership::run_page_in(PAGE, directory.path(), &[]);
+    crate::support::runbook::run_page_in("configuration-as-code.md", directory.path(), &[]);
+}
+
+#[test]
+fn examples_in_the_reference_apply_in_order_and_leave_no_differences() {
+    let page = crate::support::root().join("docs/reference/configuration-files.md");
+    let page = std::fs::read_to_string(page).unwrap();
+    let blocks = page.split("```yaml\n").skip(1);
+    let examples = Vec::from_iter(blocks.map(|block| block.split_once("```").unwrap().0));
+    assert!(examples.iter().any(|example| example.contains("collection_policies:")));
+    crate::support::runtime().block_on(async {
+        let mut site = Site::start(false).await;
+        let receiver = Receiver::start().await;
+        site.set("OPS_WEBHOOK", &receiver.url);
+        for example in examples {
+            site.write("example.yaml", example);
+            site.ok("apply -f example.yaml");
+            site.ok("diff -f example.yaml");
+        }
+        assert_has(&site.ok("formation policy list field --org acme"), &["tracks", "1 hour"]);
+    });
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use peat_gateway_host::limited_read;
 use peat_gateway_host::saved_text::decode;
-use serde_saphyr::{MessageFormatter as _, Spanned, UserMessageFormatter};
+use serde_saphyr::Spanned;
 
 use super::format::{Document, List, Organization};
 use super::lenient::Lenient;
@@ -15,6 +15,7 @@ use super::normalize::normalize;
 use super::resource::{Key, Kind, Resource, Scope, Spec};
 use super::setting::Setting;
 use super::settings::Settings;
+use super::syntax_error::SyntaxError;
 
 /// The version of the format that this build reads and writes.
 pub(super) const VERSION: u32 = 1;
@@ -33,8 +34,8 @@ enum FileError {
     Unreadable { path: PathBuf, error: io::Error },
     #[error("{}: more than {DIRECTORY_DEPTH_MAX} directories deep", path.display())]
     TooDeep { path: PathBuf },
-    #[error("{}:{line}:{column}: {message}", path.display())]
-    Syntax { path: PathBuf, line: u64, column: u64, message: String },
+    #[error("{}:{error}", path.display())]
+    Syntax { path: PathBuf, error: SyntaxError },
 }
 
 /// The position of a resource in the files.
@@ -260,6 +261,13 @@ fn collect_files(path: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<
 
 /// Parses the documents of one file.
 fn parse(path: &Path, text: &str) -> Result<Vec<Spanned<Lenient<Document>>>, FileError> {
+    parse_yaml(text).map_err(|error| FileError::Syntax {
+        path: path.to_owned(),
+        error: SyntaxError::explain(&error, text, parse_yaml),
+    })
+}
+
+fn parse_yaml(text: &str) -> Result<Vec<Spanned<Lenient<Document>>>, serde_saphyr::Error> {
     let options = serde_saphyr::options! {
         // A snippet could show a secret that was pasted into the file.
         with_snippet: false,
@@ -274,9 +282,5 @@ fn parse(path: &Path, text: &str) -> Result<Vec<Spanned<Lenient<Document>>>, Fil
             enforce_alias_anchor_ratio: false,
         },
     };
-    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| {
-        let (line, column) = error.location().map_or((1, 1), |at| (at.line(), at.column()));
-        let message = UserMessageFormatter.format_message(&error).into_owned();
-        FileError::Syntax { path: path.to_owned(), line, column, message }
-    })
+    serde_saphyr::from_multiple_with_options(text, options)
 }

@@ -30,6 +30,7 @@ mod setting;
 mod settings;
 pub(crate) mod show;
 mod spellings;
+mod syntax_error;
 #[cfg(test)]
 mod tests;
 mod unmanaged;
