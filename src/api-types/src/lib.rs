@@ -10,6 +10,7 @@ pub mod exact_json;
 pub mod internal;
 pub mod invisible_chars;
 pub mod join;
+mod natural_order;
 mod provider_fields;
 pub mod query;
 mod ranges;

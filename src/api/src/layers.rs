@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Instant;
 
 use axum::RequestExt as _;
@@ -11,9 +12,9 @@ use axum::http::{HeaderName, HeaderValue, Method, Version, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt;
-use peat_gateway_control::Caller;
 use peat_gateway_control::limits::Effect;
-use peat_gateway_control::rejections::FailedRequest;
+use peat_gateway_control::rejections::{FailedRequest, RequestIds};
+use peat_gateway_control::{Caller, Error, Kind};
 use peat_gateway_trace::scoped;
 
 use super::Api;
@@ -58,7 +59,7 @@ pub(super) async fn middleware(State(api): State<Api>, request: Request, next: N
 }
 
 /// Handles a request, in this order: request ID; concurrency permit and timeout; authentication;
-/// the handler; then rejection counting, the problem document, the index header, and metrics.
+/// the handler; then rejection counting, the cause of `not_found`, the problem document, the index header, and metrics.
 ///
 /// This is one function instead of a layer per step, because every layer is boxed and cloned for each request.
 async fn respond(api: Api, mut request: Request, next: Next) -> Response {
@@ -113,6 +114,16 @@ async fn respond(api: Api, mut request: Request, next: Next) -> Response {
         };
         let ids = PathIds::of(route, uri.path());
         api.service.rejections.report_with(failed, ids.with(&context.request_id), error).await;
+        if error.kind == Kind::NotFound {
+            let ids = ids.with(&context.request_id);
+            // Boxed, because few of the requests that pass through here need the room.
+            let cause = Box::pin(missing_parent(&api, &context.caller, &method, &ids)).await;
+            // The code stays, because clients match on it.
+            let cause = cause.map(|cause| Error { code: error.code.clone(), ..cause });
+            if let Some(cause) = cause {
+                response.extensions_mut().insert(Failed(Arc::new(cause)));
+            }
+        }
     }
     response = problem::describe(response, &context.request_id);
     let headers = response.headers_mut();
@@ -147,6 +158,20 @@ async fn respond(api: Api, mut request: Request, next: Next) -> Response {
     response
 }
 
+/// Returns the error for the organization or formation in a request's path, if it doesn't exist.
+async fn missing_parent(
+    api: &Api,
+    caller: &Caller,
+    method: &Method,
+    ids: &RequestIds<'_>,
+) -> Option<Error> {
+    api.service.organizations.missing_parent(caller, ids.org?, ids.app, effect(method)).await
+}
+
+fn effect(method: &Method) -> Effect {
+    if matches!(*method, Method::GET | Method::HEAD) { Effect::Read } else { Effect::Write }
+}
+
 /// Runs a handler within the node's capacity limits, and converts a panic into an internal error.
 async fn with_limits(
     api: &Api,
@@ -154,15 +179,13 @@ async fn with_limits(
     is_upload: bool,
     handler: impl Future<Output = Response>,
 ) -> Response {
-    let effect =
-        if matches!(*method, Method::GET | Method::HEAD) { Effect::Read } else { Effect::Write };
     // Pinned here, so that the large future isn't copied into each future that wraps it.
     let handler = pin!(AssertUnwindSafe(handler).catch_unwind());
     let result = if is_upload {
         // An upload outlasts the request timeout, and has its own limits on duration and concurrency.
         Ok(handler.await)
     } else {
-        api.service.capacity.run(effect, handler).await
+        api.service.capacity.run(effect(method), handler).await
     };
     match result {
         Ok(Ok(response)) => response,

@@ -1,4 +1,4 @@
-//! Extracts the IDs that the audit log records from the path of a denied request.
+//! Extracts the IDs from the path of a failed request, for the audit log and to name what doesn't exist.
 
 use std::borrow::Cow;
 

@@ -16,52 +16,53 @@ use super::confirm::Confirm;
 use super::fields::columns;
 use super::grant::Grant;
 use super::hexadecimal::hexadecimal;
+use super::leading::{self, FormationArgument, FormationFilter};
 use super::output::Column;
-use super::{Connection, Context, Failure, durations, rotation};
+use super::{Connection, Context, Exit, Failure, durations, required_formation, rotation};
 
 /// Arguments of `certificate`.
 #[derive(Args, Debug)]
+#[command(arg = leading::formation_before_subcommand())]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
     /// Organization ID or display name [default: the context's]
     #[arg(long, global = true)]
     org: Option<String>,
-    /// Formation ID
-    #[arg(long, global = true)]
-    formation: Option<String>,
     #[command(subcommand)]
     verb: Verb,
 }
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// List certificates; without --formation, covers all formations
+    /// List certificates; without a formation, covers all formations
     List {
+        #[command(flatten)]
+        formation: FormationFilter,
         /// Only valid certificates that expire within this time, such as 7d or 12h
         #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
         expiring_within: Option<u64>,
     },
     /// Show a device's latest certificate
     Get {
-        /// Node ID of the device
-        node: String,
+        #[command(flatten)]
+        target: FormationArgument<Node>,
     },
     /// Issue a certificate for a key, or reissue it with different permissions
     Issue {
-        /// Node ID of the device
-        node: String,
+        #[command(flatten)]
+        target: FormationArgument<Node>,
         /// Ed25519 public key of the device, as 64 hexadecimal digits
         #[arg(long, value_parser = hexadecimal)]
         public_key: String,
         #[command(flatten)]
         grant: Grant,
     },
-    /// Certify devices that can't enroll, such as peat-node. Without --valid-for, the certificates don't expire
+    /// Certify devices that can't enroll, such as peat-node, whose keys are derived from their node IDs. Without --valid-for, the certificates don't expire
+    #[command(mut_arg(leading::FIRST, |first| first.hide(true)))]
     Certify {
-        /// The devices' node IDs, from which their keys are derived
-        #[arg(required_unless_present = "connected")]
-        nodes: Vec<String>,
+        #[command(flatten)]
+        target: FormationArgument<Nodes>,
         /// Also certify every connected device that has no valid certificate, as `device-` and the start of its key
         #[arg(long)]
         connected: bool,
@@ -70,14 +71,13 @@ enum Verb {
     },
     /// Register a certificate signed by a device that has permission to enroll others
     Register {
-        /// The certificate in hexadecimal
-        #[arg(value_parser = hexadecimal)]
-        certificate: String,
+        #[command(flatten)]
+        target: FormationArgument<Signed>,
     },
     /// Revoke a device's certificate, and permanently revoke its key
     Revoke {
-        /// Node ID of the device
-        node: String,
+        #[command(flatten)]
+        target: FormationArgument<Node>,
         /// Reason to store with the revocation
         #[arg(long, default_value = "")]
         reason: String,
@@ -91,16 +91,52 @@ enum Verb {
         confirm: Confirm,
     },
     /// After a restore, confirm that devices weren't lost, so that they get a rotated secret
+    #[command(mut_arg(leading::FIRST, |first| first.hide(true)))]
     Confirm {
-        /// The devices' node IDs
-        #[arg(required_unless_present = "all")]
-        nodes: Vec<String>,
+        #[command(flatten)]
+        target: FormationArgument<Nodes>,
         /// Every device that `formation rotation` lists as unconfirmed; revoke the lost ones first
-        #[arg(long, conflicts_with = "nodes")]
+        #[arg(long)]
         all: bool,
     },
     /// List revoked keys
-    Revocations,
+    #[command(mut_arg(
+        leading::FIRST,
+        leading::help("Formation ID; required unless you pass --formation")
+    ))]
+    Revocations(FormationFilter),
+}
+
+impl Verb {
+    fn formation(&self) -> Option<String> {
+        match self {
+            Self::List { formation, .. } | Self::Revocations(formation) => formation.0.clone(),
+            Self::Get { target } | Self::Issue { target, .. } | Self::Revoke { target, .. } => {
+                Some(target.id())
+            }
+            Self::Certify { target, .. } | Self::Confirm { target, .. } => Some(target.id()),
+            Self::Register { target } => Some(target.id()),
+        }
+    }
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct Node {
+    /// Node ID of the device
+    pub(crate) node: String,
+}
+
+#[derive(Args, Debug)]
+struct Nodes {
+    /// The formation's ID, unless you pass --formation, and then the devices' node IDs
+    nodes: Vec<String>,
+}
+
+#[derive(Args, Debug)]
+struct Signed {
+    /// The certificate in hexadecimal
+    #[arg(value_parser = hexadecimal)]
+    certificate: String,
 }
 
 const COLUMNS: &[Column] = columns! { CertificateView:
@@ -140,8 +176,9 @@ const REVOCATION_COLUMNS: &[Column] = columns! { RevocationView:
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    if let Verb::List { expiring_within } = &arguments.verb
-        && arguments.formation.is_none()
+    let formation = arguments.verb.formation();
+    if let Verb::List { expiring_within, .. } = &arguments.verb
+        && formation.is_none()
     {
         let request = requests::list_all_certificates()
             .query(&DevicesQuery { name: None, expiring_within_ms: *expiring_within })
@@ -152,30 +189,41 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         return context.list(request, &[SCOPE_COLUMNS, COLUMNS].concat()).await;
     }
     let org = &*context.org(arguments.org).await?;
-    let app = super::required_formation(arguments.formation.as_deref())?;
+    let app = required_formation(formation.as_deref())?;
     let request = match arguments.verb {
-        Verb::List { expiring_within } => {
+        Verb::List { expiring_within, .. } => {
             let query = ExpiringQuery { expiring_within_ms: expiring_within };
             return context
                 .list(requests::list_certificates(org, app).query(&query), COLUMNS)
                 .await;
         }
-        Verb::Revocations => {
+        Verb::Revocations(_) => {
             return context.list(requests::list_revocations(org, app), REVOCATION_COLUMNS).await;
         }
-        Verb::Confirm { nodes, all } => {
+        Verb::Confirm { target, all } => {
+            let Nodes { nodes } = target.operands;
+            if nodes.is_empty() != all {
+                let message = "specify a formation, and either node IDs or --all";
+                return Err(Failure::new(Exit::Usage, message));
+            }
             let mut body = ConfirmationBody::default();
             body.node_ids = nodes;
             body.all = all;
             let status = context.client.send(requests::confirm_devices(org, app, &body)).await?;
             return rotation::print(&context, status.json());
         }
-        Verb::Get { node } => requests::get_certificate(org, app, node),
-        Verb::Issue { node, public_key, grant } => {
+        Verb::Get { target } => requests::get_certificate(org, app, target.operands.node),
+        Verb::Issue { target, public_key, grant } => {
+            let Node { node } = target.operands;
             let body = CertificateBody { public_key: Some(public_key), ..grant.certificate(node) };
             requests::issue_certificate(org, app, &body)
         }
-        Verb::Certify { nodes, connected, mut grant } => {
+        Verb::Certify { target, connected, mut grant } => {
+            let Nodes { nodes } = target.operands;
+            if nodes.is_empty() && !connected {
+                let message = "specify a formation, and node IDs or --connected";
+                return Err(Failure::new(Exit::Usage, message));
+            }
             // These devices can't renew a certificate.
             grant.valid_for.get_or_insert(0);
             let mut issued = Vec::new();
@@ -184,10 +232,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             context.print_rows(COLUMNS, &issued)?;
             return result;
         }
-        Verb::Register { certificate } => {
+        Verb::Register { target } => {
+            let Signed { certificate } = target.operands;
             requests::register_certificate(org, app, &RegistrationBody { certificate })
         }
-        Verb::Revoke { node, reason, eject, public_key, confirm } => {
+        Verb::Revoke { target, reason, eject, public_key, confirm } => {
+            let Node { node } = target.operands;
             let preview = requests::list_affected_devices(org, app).query(&AffectedDevicesQuery {
                 mesh_access: None,
                 revoke: Some(node.clone()),

@@ -34,7 +34,7 @@ const GAP_DETAILS: &[Column] = columns! { Gap:
 /// Prints each formation's status, followed by what is outstanding and by its gaps.
 pub(super) async fn show(context: &Context, scope: &ScopeQuery) -> Result<(), Failure> {
     let response = context.client.list(requests::list_completeness().query(scope)).await?;
-    let formations = items(response.json());
+    let formations = &*context.by_name(COLUMNS, items(response.json()));
     let mut text = context.rows(COLUMNS, formations);
     if context.format == Format::Table {
         let is_behind = |formation: &&Value| {

@@ -212,8 +212,18 @@ impl Context {
         self.print_record(columns, self.client.send(request).await?.json())
     }
 
-    /// Fetches every page of a list, and prints the items as rows.
+    /// Fetches every page of a list, and prints the items as rows, sorted by name.
     pub(crate) async fn list<T>(
+        &self,
+        request: Request<Vec<T>>,
+        columns: &[Column],
+    ) -> Result<(), Failure> {
+        let response = self.client.list(request).await?;
+        self.print_rows(columns, &self.by_name(columns, items(response.json())))
+    }
+
+    /// Like [`Context::list`], for a list whose order has a meaning, such as time or rank.
+    pub(crate) async fn list_in_order<T>(
         &self,
         request: Request<Vec<T>>,
         columns: &[Column],

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::confirm::Warnings;
 use super::fields::columns;
+use super::leading::FormationArgument;
 use super::output::Column;
 use super::sink::coverage::offer_backfill;
 use super::{Context, Failure, peat_node};
@@ -19,21 +20,21 @@ use super::{Context, Failure, peat_node};
 pub(crate) enum KeyVerb {
     /// Show whether a key is stored, and whether it decrypts the recent documents
     Show {
-        /// Formation ID
-        formation: String,
+        #[command(flatten)]
+        formation: FormationArgument,
     },
     /// Store the key; nothing is decrypted until a sink or a read opts in
     Set {
-        /// Formation ID
-        formation: String,
+        #[command(flatten)]
+        formation: FormationArgument,
         /// File with peat-node's PEAT_NODE_ENCRYPTION_KEY, in base64; `-` reads standard input
         #[arg(long, value_name = "FILE")]
         key_file: PathBuf,
     },
     /// Remove the key
     Remove {
-        /// Formation ID
-        formation: String,
+        #[command(flatten)]
+        formation: FormationArgument,
     },
 }
 
@@ -73,16 +74,16 @@ const DECODING_COLUMNS: &[Column] = columns! { SinkDecoding:
 /// The key's file can't be read, or the gateway rejects the request or is unreachable.
 pub(crate) async fn key(context: &Context, org: &str, verb: KeyVerb) -> Result<(), Failure> {
     let request = match verb {
-        KeyVerb::Show { formation } => requests::get_application_key(org, formation),
+        KeyVerb::Show { formation } => requests::get_application_key(org, formation.id()),
         KeyVerb::Remove { formation } => {
-            return context.execute(requests::delete_application_key(org, formation)).await;
+            return context.execute(requests::delete_application_key(org, formation.id())).await;
         }
         KeyVerb::Set { formation, key_file } => {
             let key = SecretText::new(
                 peat_node::read_key("application key", "PEAT_NODE_ENCRYPTION_KEY", &key_file)?
                     .as_str(),
             );
-            requests::set_application_key(org, formation, &ApplicationKeyBody::new(key))
+            requests::set_application_key(org, formation.id(), &ApplicationKeyBody::new(key))
         }
     };
     let view = context.client.call(request).await?;

@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::query::{ListQuery, UnitsQuery};
 use peat_gateway_api_types::{DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate};
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
 use serde_json::{Value, json};
 
 use super::amount::{format_duration, format_size, format_timestamp};
+use super::document_query::copy_to_stdout;
 use super::durations;
-use super::names::FormationArgument;
+use super::leading::FormationArgument;
 use super::output::{self, Column, Format};
 use super::{Connection, Context, Failure, links};
 
@@ -38,6 +40,12 @@ enum Verb {
         /// Show each link's traffic, quality and outstanding documents instead
         #[arg(long, conflicts_with = "state")]
         links: bool,
+        /// Write the devices to stdout in this format
+        #[arg(long, value_parser = ["csv"], ignore_case = true, conflicts_with = "links")]
+        format: Option<String>,
+        /// Add each device's callsign and position to the file, which requires `document:read`
+        #[arg(long, requires = "format")]
+        units: bool,
     },
     /// Show a device's state, its keys, its link, and a week of contacts
     Get(Target),
@@ -72,12 +80,8 @@ enum Verb {
     Reinstate(Target),
     /// Let a new device take an old one's place, with its settings and history. Certificates and revocations don't move
     Replace {
-        /// Formation ID
-        formation: String,
-        /// Node ID or endpoint ID of the old device
-        old: String,
-        /// Node ID or endpoint ID of the new device, which must have connected or have a certificate
-        new: String,
+        #[command(flatten)]
+        devices: FormationArgument<Replacement>,
         /// Only the key is new: the device still has its documents
         #[arg(long)]
         kept_documents: bool,
@@ -87,12 +91,20 @@ enum Verb {
     },
 }
 
+type Target = FormationArgument<Device>;
+
 #[derive(Args, Debug)]
-struct Target {
-    /// Formation ID
-    formation: String,
+struct Device {
     /// Node ID or endpoint ID
     device: String,
+}
+
+#[derive(Args, Debug)]
+struct Replacement {
+    /// Node ID or endpoint ID of the old device
+    old: String,
+    /// Node ID or endpoint ID of the new device, which must have connected or have a certificate
+    new: String,
 }
 
 #[derive(Args, Debug)]
@@ -143,9 +155,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let org = &*context.org(arguments.org).await?;
     let mut update = PresenceUpdate::default();
     let of_selection = |selection: Selection| (selection.app.id(), selection.device);
-    let of_target = |target: Target| (target.formation, Some(target.device));
+    let of_target = |target: Target| (target.id(), Some(target.operands.device));
     let (app, device) = match arguments.verb {
         Verb::List { app, links: true, .. } => return links::list(&context, org, &app.id()).await,
+        Verb::List { app, state, format: Some(_), units, .. } => {
+            return export(&context, org, &app.id(), state, units).await;
+        }
         Verb::List { app, state, .. } => return list(&context, org, &app.id(), state).await,
         Verb::Get(target) => of_target(target),
         Verb::Expect { selection, every, remove, heartbeat_collection } => {
@@ -169,7 +184,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             update.retired = Some(false);
             of_target(target)
         }
-        Verb::Replace { formation, old, new, kept_documents, undo } => {
+        Verb::Replace { devices, kept_documents, undo } => {
+            let formation = devices.id();
+            let Replacement { old, new } = devices.operands;
             *if undo { &mut update.unlink } else { &mut update.replaces } = Some(old);
             update.kept_documents = kept_documents.then_some(true);
             (formation, Some(new))
@@ -221,7 +238,22 @@ async fn list(
         .collect();
     let rows: Vec<Value> =
         listed.map(|device| row(device, via.get(&*device.endpoint_id).copied())).collect();
-    context.print_rows_in_full(COLUMNS, &rows)
+    context.print_rows_in_full(COLUMNS, &context.by_name(COLUMNS, &rows))
+}
+
+async fn export(
+    context: &Context,
+    org: &str,
+    app: &str,
+    state: Option<String>,
+    with_units: bool,
+) -> Result<(), Failure> {
+    let filter = state.map(|state| format!("state:{state}"));
+    let list = ListQuery { filter, ..ListQuery::default() };
+    let mut units = UnitsQuery::default();
+    units.units = with_units.then_some(true);
+    let request = requests::export_devices(org, app).query(&list).query(&units);
+    copy_to_stdout(context.client.stream(request).await?).await
 }
 
 fn name(device: &DevicePresenceView) -> &str {

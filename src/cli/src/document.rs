@@ -1,6 +1,6 @@
 //! `document`: the documents in a formation's mesh.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::query::{
@@ -16,9 +16,10 @@ use peat_gateway_config::Process;
 use serde_json::{Value, json};
 
 use super::fields::{columns, field};
-use super::names::FormationArgument;
+use super::leading::FormationArgument;
 use super::newest::{PAGE_ITEMS_MAX, Pages};
 use super::output::{Column, Format};
+use super::wait;
 use super::{
     Connection, Context, Exit, Failure, amount, confirm, document_erasure, document_query, output,
 };
@@ -63,7 +64,7 @@ enum Verb {
         #[command(flatten)]
         options: document_query::VersionOptions,
         /// List the Automerge changes of the stored history instead, with their hashes and patches
-        #[arg(long, conflicts_with_all = ["from", "until", "fields"])]
+        #[arg(long, conflicts_with_all = ["from", "until", "fields", "format"])]
         changes: bool,
     },
     /// The same as `history --changes`
@@ -124,31 +125,18 @@ struct Selection {
     diverged: bool,
 }
 
+type Target = FormationArgument<Key>;
+
 #[derive(Args, Debug)]
-struct Target {
-    /// Formation ID; omit it if you pass --formation
-    #[arg(value_name = "FORMATION")]
-    first: Option<String>,
+struct Key {
     /// Document key, such as `units:alpha-1`
-    #[arg(value_name = "DOCUMENT")]
-    second: Option<String>,
-    /// Formation ID, instead of the argument
-    #[arg(long)]
-    formation: Option<String>,
+    document: String,
 }
 
 impl Target {
-    /// Returns the formation and the key. clap assigns arguments from the left, so the key may be in either field.
-    fn ids(self) -> Result<(String, String), Failure> {
-        match (self.formation, self.first, self.second) {
-            (Some(formation), Some(key), None) | (None, Some(formation), Some(key)) => {
-                Ok((formation, key))
-            }
-            _ => Err(Failure::new(
-                Exit::Usage,
-                "specify a document: FORMATION DOCUMENT, or --formation FORMATION DOCUMENT",
-            )),
-        }
+    /// Returns the formation and the key.
+    fn ids(self) -> (String, String) {
+        (self.id(), self.operands.document)
     }
 }
 
@@ -204,9 +192,8 @@ const STATUS_COLUMNS: &[Column] = columns! { DocumentStatus:
     ("RESOLVING", resolving),
     ("ERASED", erased_at),
 };
-/// How long `erase` and `resolve` wait for the leader, and how often they poll.
+/// How long `erase` and `resolve` wait for the leader.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const ERASURE_NOTE: &str = "The bytes leave each node's disk later, when its Raft log is purged and its files are compacted; see \
                             docs/operations/document-lifecycle.md. Devices and earlier backups keep their copies.";
 const CHANGE_COLUMNS: &[Column] = columns! { DocumentChange:
@@ -244,17 +231,20 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 rows.reverse();
                 rows.truncate(lines);
             }
+            if !newest_first {
+                rows = context.by_name(COLUMNS, &rows);
+            }
             context.rows(COLUMNS, &rows)
         }
         Verb::Query(query) => return query.run(&context, org).await,
         Verb::History { target, options, changes: false } => {
-            let (app, document) = target.ids()?;
+            let (app, document) = target.ids();
             return options
                 .history(&context, document_query::DocumentRef { org, app: &app, key: &document })
                 .await;
         }
         Verb::Versions { target, options } => {
-            let (app, document) = target.ids()?;
+            let (app, document) = target.ids();
             return options
                 .run(&context, document_query::DocumentRef { org, app: &app, key: &document })
                 .await;
@@ -264,17 +254,19 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 requests::count_documents(org, selection.app.id()).query(&selection.query());
             let counts = client.send(request).await?.into_json();
             match (context.format, field!(DocumentCounts: collections).json(&counts).as_array()) {
-                (Format::Table, Some(rows)) => context.rows(COUNT_COLUMNS, rows),
+                (Format::Table, Some(rows)) => {
+                    context.rows(COUNT_COLUMNS, &context.by_name(COUNT_COLUMNS, rows))
+                }
                 _ => output::json(&counts),
             }
         }
         Verb::Status(target) => {
-            let (app, document) = target.ids()?;
+            let (app, document) = target.ids();
             let status = client.send(requests::get_document_status(org, app, document)).await?;
             return print_status(&context, status.json());
         }
         Verb::Resolve { target, heads, withheld } => {
-            let (app, document) = target.ids()?;
+            let (app, document) = target.ids();
             let mut body = Resolution::default();
             body.heads = heads;
             if withheld {
@@ -286,11 +278,13 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
             let status =
                 client.call(requests::resolve_document(org, &app, &document, &body)).await?;
-            context
-                .record(STATUS_COLUMNS, &json!(wait(&context, org, &app, &document, status).await?))
+            let request = requests::get_document_status(org, &app, &document);
+            let mut watched = WatchedStatus { context: &context, request, status };
+            watched.wait_for_leader().await?;
+            context.record(STATUS_COLUMNS, &json!(watched.status))
         }
         Verb::Erase { target, unknown, yes } => {
-            let (app, document) = target.ids()?;
+            let (app, document) = target.ids();
             eprintln!(
                 "This permanently removes the content and the history of {document}, and sends its deletion to the sinks."
             );
@@ -299,16 +293,20 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             query.unknown = unknown.then_some(true);
             let status =
                 client.call(requests::erase_document(org, &app, &document).query(&query)).await?;
-            let status = wait(&context, org, &app, &document, status).await?;
+            let request = requests::get_document_status(org, &app, &document);
+            let mut watched = WatchedStatus { context: &context, request, status };
+            watched.wait_for_leader().await?;
             // Before cluster version 10, only the leader's observer carries out an erasure.
-            if status.erasing && status.erased_at.is_none() {
+            if watched.status.erasing && watched.status.erased_at.is_none() {
                 return Err(Failure::new(
                     Exit::Refused,
                     "the erasure is accepted, but the content is still readable",
                 ));
             }
-            let status =
-                document_erasure::wait_for_sinks(&context, org, &app, &document, status).await?;
+            watched
+                .wait_while(document_erasure::WAIT_TIMEOUT, document_erasure::has_pending_sink)
+                .await?;
+            let status = watched.status;
             print_status(&context, &json!(status))?;
             if let Some(warning) = document_erasure::warning(&status) {
                 eprintln!("warning: {warning}");
@@ -333,7 +331,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Changes { target, lines }
         | Verb::History { target, options: document_query::VersionOptions { lines, .. }, .. } => {
-            let (app, document) = target.ids()?;
+            let (app, document) = target.ids();
             let list = requests::list_document_changes(org, app, document);
             let page = |limit, before| list.clone().query(&DocumentChangesQuery { before, limit });
             let pages =
@@ -359,29 +357,42 @@ fn print_status(context: &Context, status: &Value) -> Result<(), Failure> {
     document_erasure::print_sinks(context, status)
 }
 
-/// Waits until the leader has carried out a request, and says so if it takes longer.
-async fn wait(
-    context: &Context,
-    org: &str,
-    app: &str,
-    document: &str,
-    mut status: DocumentStatus,
-) -> Result<DocumentStatus, Failure> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while status.erasing || status.resolving {
-        if Instant::now() >= deadline {
-            let cause = if status.erasing {
-                "the journal is large or full, or the formation isn't being observed"
-            } else {
-                "the chosen version has to come from a device that holds it"
-            };
-            eprintln!("still pending: {cause}; `document status` shows when it has finished");
-            break;
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-        status = context.client.call(requests::get_document_status(org, app, document)).await?;
+/// The status of a document, which a command refreshes while it waits.
+struct WatchedStatus<'a> {
+    context: &'a Context,
+    request: Request<DocumentStatus>,
+    status: DocumentStatus,
+}
+
+impl WatchedStatus<'_> {
+    /// Refreshes the status while it `is_pending`. Returns `false` if it still is after `limit`.
+    async fn wait_while(
+        &mut self,
+        limit: Duration,
+        is_pending: fn(&DocumentStatus) -> bool,
+    ) -> Result<bool, Failure> {
+        wait::at_most(limit, async || {
+            if is_pending(&self.status) {
+                self.status = self.context.client.call(self.request.clone()).await?;
+            }
+            Ok(!is_pending(&self.status))
+        })
+        .await
     }
-    Ok(status)
+
+    /// Waits until the leader has carried out a request, and reports it if that takes longer.
+    async fn wait_for_leader(&mut self) -> Result<(), Failure> {
+        if self.wait_while(WAIT_TIMEOUT, |status| status.erasing || status.resolving).await? {
+            return Ok(());
+        }
+        let cause = if self.status.erasing {
+            "the journal is large or full, or the formation isn't being observed"
+        } else {
+            "the chosen version has to come from a device that holds it"
+        };
+        eprintln!("still pending: {cause}; `document status` shows when it has finished");
+        Ok(())
+    }
 }
 
 impl Selection {
@@ -393,7 +404,7 @@ impl Selection {
 
 impl Version {
     fn request(self, org: &str, with_fields: bool) -> Result<Request<DocumentView>, Failure> {
-        let (app, document) = self.target.ids()?;
+        let (app, document) = self.target.ids();
         let mut decoding = DocumentDecodingQuery::default();
         decoding.decode = self.decode.then_some(true);
         decoding.decrypt = self.decrypt.then_some(true);

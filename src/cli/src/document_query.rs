@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 
 use clap::Args;
 use peat_gateway_api_types::ObservedVersion;
+use peat_gateway_api_types::internal::natural_key;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::query::{
     AsOfQuery, ContentQuery, PageQuery, QueryFormatQuery, VersionsQuery,
@@ -12,20 +13,22 @@ use peat_gateway_api_types::query::{
 use peat_gateway_client::requests;
 use serde_json::{Value, json};
 
-use super::names::FormationArgument;
+use super::leading::FormationArgument;
 use super::newest::PAGE_ITEMS_MAX;
 use super::output::{self, Column, Format};
 use super::{Context, Failure, amount};
 
 const INCOMPLETE: &str = "warning: matches may be missing, because some documents can't be decoded, or their versions \
                           of that time weren't kept; see `formation policy update --keep-versions`";
+/// The filter of a query without conditions. Devices publish their certificates as documents, which would come first.
+const DEFAULT_FILTER: &str = "@collection != \"certificates\"";
 
 /// Arguments of `document query`.
 #[derive(Args, Debug)]
 pub(super) struct Query {
     #[command(flatten)]
     app: FormationArgument,
-    /// Only this collection
+    /// Only this collection. A query without any condition leaves out `certificates`, which holds devices' certificates
     #[arg(long, value_name = "NAME")]
     collection: Option<String>,
     /// Only keys with this prefix; with --collection, only IDs with this prefix
@@ -73,6 +76,9 @@ pub(super) struct VersionOptions {
     /// Maximum number of versions to list
     #[arg(short = 'n', long, default_value_t = 50)]
     pub(super) lines: usize,
+    /// Write all versions to stdout in this format, oldest first
+    #[arg(long, value_parser = ["csv", "ndjson", "geojson"], ignore_case = true, conflicts_with = "lines")]
+    format: Option<String>,
 }
 
 impl Query {
@@ -87,6 +93,10 @@ impl Query {
         query.bbox = self.bbox;
         query.fields = self.fields;
         query.sort = self.sort;
+        let conditions = [&query.collection, &query.prefix, &query.filter, &query.q, &query.bbox];
+        if conditions.into_iter().all(Option::is_none) {
+            query.filter = Some(DEFAULT_FILTER.to_owned());
+        }
         if self.format.is_some() {
             let mut format = QueryFormatQuery::default();
             format.format = self.format;
@@ -123,6 +133,9 @@ impl Query {
         if !is_complete {
             eprintln!("{INCOMPLETE}");
         }
+        if query.sort.is_none() && context.format == Format::Table {
+            rows.sort_by_cached_key(|row| natural_key(&row.doc_id));
+        }
         print(context, ("DOCUMENT", "/doc_id"), query.fields.as_deref(), &rows)
     }
 }
@@ -146,6 +159,13 @@ impl VersionOptions {
         context: &Context,
         target: DocumentRef<'_>,
     ) -> Result<(), Failure> {
+        if self.format.is_some() {
+            let mut format = QueryFormatQuery::default();
+            format.format = self.format.clone();
+            let request = requests::export_document_versions(target.org, target.app, target.key);
+            let request = request.query(&self.query()).query(&format);
+            return copy_to_stdout(context.client.stream(request).await?).await;
+        }
         let rows = self.fetch(context, target, self.lines).await?;
         print(context, ("FROM", "/received_from"), self.fields.as_deref(), &rows)
     }
@@ -156,7 +176,7 @@ impl VersionOptions {
         context: &Context,
         target: DocumentRef<'_>,
     ) -> Result<(), Failure> {
-        if context.format == Format::Json || self.fields.is_some() {
+        if context.format == Format::Json || self.fields.is_some() || self.format.is_some() {
             return self.run(context, target).await;
         }
         let versions = self.fetch(context, target, self.lines.saturating_add(1)).await?;
@@ -177,18 +197,23 @@ impl VersionOptions {
         context.print_rows(&columns, &rows.collect::<Vec<Value>>())
     }
 
+    fn query(&self) -> VersionsQuery {
+        let mut query = VersionsQuery::default();
+        query.from = self.from;
+        query.until = self.until;
+        query.fields = self.fields.clone();
+        query
+    }
+
     async fn fetch(
         &self,
         context: &Context,
         DocumentRef { org, app, key }: DocumentRef<'_>,
         lines: usize,
     ) -> Result<Vec<ObservedVersion>, Failure> {
-        let mut query = VersionsQuery::default();
+        let query = self.query();
         let mut rows = Vec::new();
         let mut cursor = None;
-        query.from = self.from;
-        query.until = self.until;
-        query.fields = self.fields.clone();
         while rows.len() < lines {
             let page = PageQuery { limit: Some((lines - rows.len()).min(PAGE_ITEMS_MAX)), cursor };
             let request =

@@ -26,47 +26,43 @@ use super::fields::{columns, field};
 use super::grant::{self, Grant};
 use super::hexadecimal::hexadecimal;
 use super::input::json_problem;
+use super::leading::{self, FormationArgument, FormationFilter};
 use super::output::Column;
 use super::{Connection, Exit, Failure, output};
 
 /// Arguments of `enrollment`.
 #[derive(Args, Debug)]
+#[command(arg = leading::formation_before_subcommand())]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
     /// Organization ID or display name [default: the context's]
     #[arg(long, global = true)]
     org: Option<String>,
-    /// Formation ID
-    #[arg(long, global = true)]
-    formation: Option<String>,
     #[command(subcommand)]
     verb: Verb,
 }
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// List pending and denied devices; without --formation, covers all formations
-    List,
+    /// List pending and denied devices; without a formation, covers all formations
+    List(FormationFilter),
     /// Undo a denial, so that the request is pending again
     Reopen {
-        /// Public key or node ID of the device, as shown by `list`
-        device: String,
+        #[command(flatten)]
+        target: FormationArgument<Device>,
     },
     /// Approve a pending device
     Approve {
-        /// Public key of the device, as shown by `list`
-        #[arg(value_parser = hexadecimal)]
-        public_key: String,
-        /// Node ID of the device, as shown by `list`
-        node: String,
+        #[command(flatten)]
+        target: FormationArgument<Applicant>,
         #[command(flatten)]
         grant: Grant,
     },
     /// Deny a pending device
     Deny {
-        /// Public key or node ID of the device, as shown by `list`
-        device: String,
+        #[command(flatten)]
+        target: FormationArgument<Device>,
         /// Reason, which is returned to the device
         #[arg(long, default_value = "")]
         reason: String,
@@ -76,8 +72,8 @@ enum Verb {
     /// Enroll as a device: send a signed request and print the JSON response, which is secret
     #[command(arg = bearer_token_file())]
     Request {
-        /// Node ID that the device requests in the mesh
-        node: String,
+        #[command(flatten)]
+        target: FormationArgument<RequestedNode>,
         /// File with the device's 32-byte key; created if it doesn't exist
         #[arg(long, value_name = "FILE", value_parser = path_argument())]
         key_file: PathBuf,
@@ -89,7 +85,13 @@ enum Verb {
         tier: Option<TierName>,
     },
     /// Renew a device's certificate and update its certificate file
+    #[command(mut_arg(
+        leading::FIRST,
+        leading::help("Formation ID; required unless you pass --formation")
+    ))]
     Renew {
+        #[command(flatten)]
+        formation: FormationFilter,
         /// File with the device's 32-byte key
         #[arg(long, value_name = "FILE", value_parser = path_argument())]
         key_file: PathBuf,
@@ -97,6 +99,39 @@ enum Verb {
         #[arg(long, value_name = "FILE", value_parser = path_argument())]
         certificate_file: PathBuf,
     },
+}
+
+impl Verb {
+    fn formation(&self) -> Option<String> {
+        match self {
+            Self::List(formation) | Self::Renew { formation, .. } => formation.0.clone(),
+            Self::Reopen { target } | Self::Deny { target, .. } => Some(target.id()),
+            Self::Approve { target, .. } => Some(target.id()),
+            Self::Import(import) => Some(import.target.id()),
+            Self::Request { target, .. } => Some(target.id()),
+        }
+    }
+}
+
+#[derive(Args, Debug)]
+struct Device {
+    /// Public key or node ID of the device, as shown by `list`
+    device: String,
+}
+
+#[derive(Args, Debug)]
+struct Applicant {
+    /// Public key of the device, as shown by `list`
+    #[arg(value_parser = hexadecimal)]
+    public_key: String,
+    /// Node ID of the device, as shown by `list`
+    node: String,
+}
+
+#[derive(Args, Debug)]
+struct RequestedNode {
+    /// Node ID that the device requests in the mesh
+    node: String,
 }
 
 /// Replaces the global `--token-file` in `request`, which uses that name for the enrollment token. clap copies a global
@@ -123,20 +158,22 @@ const SCOPE_COLUMNS: &[Column] = columns! { InboxEntry: ("ORG", org_id), ("FORMA
 /// The gateway rejects a request or is unreachable, or a key or token file is unusable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    if matches!(arguments.verb, Verb::List) && arguments.formation.is_none() {
+    let formation = arguments.verb.formation();
+    if matches!(arguments.verb, Verb::List(_)) && formation.is_none() {
         let scope = ScopeQuery { org_id: context.optional_org(arguments.org).await?, app_id: None };
         let request = requests::list_all_enrollments().query(&scope);
         return context.list(request, &[SCOPE_COLUMNS, COLUMNS].concat()).await;
     }
     let client = &context.client;
     let org = &*context.org(arguments.org).await?;
-    let app = super::required_formation(arguments.formation.as_deref())?;
+    let app = super::required_formation(formation.as_deref())?;
     let response = match arguments.verb {
-        Verb::List => {
+        Verb::List(_) => {
             return context.list(requests::list_enrollment_requests(org, app), COLUMNS).await;
         }
         Verb::Import(import) => return super::import::run(&context, org, app, import).await,
-        Verb::Approve { public_key, node, grant } => {
+        Verb::Approve { target, grant } => {
+            let Applicant { public_key, node } = target.operands;
             let body = ApprovalBody {
                 node_id: node,
                 tier: Some(grant.tier),
@@ -148,16 +185,17 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .await?
                 .into_json()
         }
-        Verb::Reopen { device } => {
-            let public_key = context.requested_key(org, app, &device).await?;
+        Verb::Reopen { target } => {
+            let public_key = context.requested_key(org, app, &target.operands.device).await?;
             client.send(requests::reopen_enrollment(org, app, public_key)).await?.into_json()
         }
-        Verb::Deny { device, reason } => {
-            let public_key = context.requested_key(org, app, &device).await?;
+        Verb::Deny { target, reason } => {
+            let public_key = context.requested_key(org, app, &target.operands.device).await?;
             let request = requests::deny_enrollment(org, app, public_key, &DenialBody { reason });
             client.send(request).await?.into_json()
         }
-        Verb::Request { node, key_file, enrollment_token_file, tier } => {
+        Verb::Request { target, key_file, enrollment_token_file, tier } => {
+            let RequestedNode { node } = target.operands;
             let key = device_key(&key_file)?;
             let token = enrollment_token_file.as_deref().map(enrollment_token).transpose()?;
             let now = unix_ms();
@@ -173,7 +211,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             };
             client.send(requests::enroll(org, app, &body)).await?.into_json()
         }
-        Verb::Renew { key_file, certificate_file } => {
+        Verb::Renew { key_file, certificate_file, .. } => {
             let key = existing_key(&key_file)?.ok_or_else(|| {
                 let why = format!("the device key {} doesn't exist", key_file.display());
                 Failure::new(Exit::Usage, why)
@@ -316,10 +354,10 @@ mod tests {
     #[test]
     fn enrollment_token_and_bearer_token_are_separate() {
         for (line, bearer, enrollment) in [
-            ("request n --key-file k --token-file e", "None", Some("e")),
-            ("request n --key-file k --token-file e --token t", "None", Some("e")),
-            ("--token-file b request n --key-file k", r#"Some("b")"#, None),
-            ("--token-file b request n --key-file k --token-file e", r#"Some("b")"#, Some("e")),
+            ("request f n --key-file k --token-file e", "None", Some("e")),
+            ("request f n --key-file k --token-file e --token t", "None", Some("e")),
+            ("--token-file b request f n --key-file k", r#"Some("b")"#, None),
+            ("--token-file b request f n --key-file k --token-file e", r#"Some("b")"#, Some("e")),
         ] {
             let Command::Enrollment(Arguments {
                 connection,

@@ -21,7 +21,7 @@ use super::fields::{columns, field};
 use super::formation_credentials::{credentials, gateway_id};
 use super::genesis_file::read_genesis;
 use super::input::one_of;
-use super::names::FormationArgument;
+use super::leading::{FormationArgument, FormationFilter};
 use super::output::Column;
 use super::overview::DryRun;
 use super::{
@@ -185,14 +185,7 @@ enum Verb {
         send_deletions: bool,
     },
     /// Show whether content is missing, why, and how to fix it. Without --org, covers all organizations
-    Completeness {
-        /// Only this formation
-        #[arg(value_name = "FORMATION")]
-        app: Option<String>,
-        /// Only this formation, instead of the argument
-        #[arg(long, conflicts_with = "app")]
-        formation: Option<String>,
-    },
+    Completeness(FormationFilter),
     /// List the keys that the gateway has seen; see `device list`
     #[command(hide = true)]
     Peers {
@@ -285,8 +278,7 @@ const PEER_COLUMNS: &[Column] = columns! { PeerView:
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    if let Verb::Completeness { app, formation } = arguments.verb {
-        let app_id = app.or(formation);
+    if let Verb::Completeness(FormationFilter(app_id)) = arguments.verb {
         let org_id = context.org_of(arguments.org, app_id.as_deref()).await?;
         return completeness::show(&context, &ScopeQuery { org_id, app_id }).await;
     }
@@ -294,7 +286,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut created = None;
     let request = match arguments.verb {
         Verb::List => return context.list(requests::list_formations(org), COLUMNS).await,
-        Verb::Completeness { .. } => {
+        Verb::Completeness(_) => {
             unreachable!("handled above, because it needs no organization")
         }
         Verb::Peers { app } => {

@@ -7,13 +7,14 @@ use peat_gateway_host::saved_text::trim;
 use serde_json::{Map, Value, json};
 use utoipa::PartialSchema as _;
 
+use super::leading::FormationArgument;
 use super::output::{self, Format};
 use super::{Context, Failure, amount, durations, input};
 
+pub(crate) type Arguments = FormationArgument<Changes>;
+
 #[derive(Args, Debug)]
-pub(crate) struct Arguments {
-    /// Formation ID
-    formation: String,
+pub(crate) struct Changes {
     /// Settings to change; the others stay as they are, and an empty value restores the default
     #[arg(value_name = "NAME=VALUE")]
     changes: Vec<String>,
@@ -25,16 +26,12 @@ pub(crate) struct Arguments {
 /// A change is malformed, or the gateway rejects the request or is unreachable.
 pub(crate) async fn run(context: &Context, org: &str, arguments: Arguments) -> Result<(), Failure> {
     let patch: Map<_, _> =
-        arguments.changes.iter().map(|one| change(one)).collect::<Result<_, _>>()?;
+        arguments.operands.changes.iter().map(|one| change(one)).collect::<Result<_, _>>()?;
     let request = if patch.is_empty() {
-        requests::get_formation_settings(org, &arguments.formation)
+        requests::get_formation_settings(org, arguments.id())
     } else {
-        requests::update_formation_settings(
-            org,
-            &arguments.formation,
-            &FormationSettings::default(),
-        )
-        .body(&patch)
+        requests::update_formation_settings(org, arguments.id(), &FormationSettings::default())
+            .body(&patch)
     };
     let settings = context.client.send(request).await?.into_json();
     if context.format == Format::Json {

@@ -91,7 +91,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             Ok(())
         }
         Verb::DeadLetters => {
-            context.list(requests::list_ingress_dead_letters(org), DEAD_LETTERS).await
+            context.list_in_order(requests::list_ingress_dead_letters(org), DEAD_LETTERS).await
         }
         Verb::Replay(Selection { id, all }) => {
             let request =

@@ -1,7 +1,5 @@
 //! `job`: long-running operations and their progress.
 
-use std::time::Duration;
-
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::query::JobsQuery;
 use peat_gateway_api_types::{JobBody, JobKind, JobState, JobView};
@@ -12,12 +10,7 @@ use serde_json::Value;
 use super::fields::{columns, field};
 use super::input::one_of;
 use super::output::Column;
-use super::{Connection, Context, Exit, Failure, exit_of};
-
-/// Polling interval while waiting for a job.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Maximum number of consecutive polls that may find the cluster unavailable, for example during an election.
-const UNAVAILABLE_MAX: u32 = 60;
+use super::{Connection, Context, Exit, Failure, wait};
 
 /// Arguments of `job`.
 #[derive(Args, Debug)]
@@ -78,9 +71,14 @@ const COLUMNS: &[Column] = columns! { JobView:
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
     let org_id = context.optional_org(arguments.org).await?;
+    if matches!(arguments.verb, Verb::Show { .. } | Verb::Cancel { .. }) {
+        context.check_org(org_id.as_deref()).await?;
+    }
     let (request, wait) = match arguments.verb {
         Verb::List => {
-            return context.list(requests::list_jobs().query(&JobsQuery { org_id }), COLUMNS).await;
+            return context
+                .list_in_order(requests::list_jobs().query(&JobsQuery { org_id }), COLUMNS)
+                .await;
         }
         Verb::Start { kind, wait } => (requests::start_job(&JobBody { kind, org_id }), wait),
         Verb::Show { job, wait } => (requests::get_job(job), wait),
@@ -98,19 +96,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 /// Polls a job until it has finished, and returns it.
 pub(crate) async fn finished(context: &Context, mut job: Value) -> Result<Value, Failure> {
     let id = field!(JobView: job_id).text(&job);
-    let mut unavailable = 0;
-    while field!(JobView: state).decode(&job) == Some(JobState::Running) {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        match context.client.send(requests::get_job(&id)).await {
-            Err(error) if exit_of(&error) == Exit::Unavailable && unavailable < UNAVAILABLE_MAX => {
-                unavailable += 1
-            }
-            response => {
-                job = response?.into_json();
-                unavailable = 0;
-            }
+    let is_running = |job: &Value| field!(JobView: state).decode(job) == Some(JobState::Running);
+    wait::indefinitely(async || {
+        if is_running(&job) {
+            job = context.client.send(requests::get_job(&id)).await?.into_json();
         }
-    }
+        Ok(!is_running(&job))
+    })
+    .await?;
     Ok(job)
 }
 

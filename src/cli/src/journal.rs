@@ -11,6 +11,7 @@ use peat_gateway_config::Process;
 use serde_json::Value;
 
 use super::fields::{columns, field, items};
+use super::leading::FormationFilter;
 use super::newest::fetch_page;
 use super::output::{Column, Format};
 use super::{Connection, Context, Failure, output};
@@ -47,9 +48,8 @@ enum Verb {
         /// Number of recent events to print
         #[arg(short = 'n', long, default_value_t = 10, conflicts_with = "after")]
         lines: u64,
-        /// Only this formation's changes
-        #[arg(long)]
-        formation: Option<String>,
+        #[command(flatten)]
+        formation: FormationFilter,
     },
 }
 
@@ -68,7 +68,7 @@ const COLUMNS: &[Column] = columns! { EventView:
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
     let org = &*context.org(arguments.org).await?;
-    let Verb::Tail { follow, after, lines, formation } = arguments.verb;
+    let Verb::Tail { follow, after, lines, formation: FormationFilter(formation) } = arguments.verb;
     if let Some(formation) = &formation {
         context.check_formation(org, formation).await?;
     }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::amount::{self, format_size, format_timestamp};
 use super::fields::{columns, field, items};
-use super::names::FormationArgument;
+use super::leading::FormationArgument;
 use super::output::{self, Column, Format};
 use super::{Context, Failure};
 
@@ -75,9 +75,8 @@ pub(super) async fn list(context: &Context, org: &str, app: &str) -> Result<(), 
     let text = match context.format {
         Format::Json => context.rows(COLUMNS, links),
         Format::Table => {
-            let mut rows = Vec::from_iter(links.iter().map(row));
-            rows.sort_by_cached_key(|row| row["device"].to_string());
-            context.rows(COLUMNS, &rows)
+            let rows = Vec::from_iter(links.iter().map(row));
+            context.rows(COLUMNS, &context.by_name(COLUMNS, &rows))
         }
     };
     Ok(output::write(&text)?)

@@ -1,9 +1,8 @@
 //! Resolves what the user typed, a name or an ID, to an ID.
 //!
 //! Text that has the form of an ID is used as it is. An ID therefore always wins over a name, and a script that passes
-//! IDs needs no additional request or permission.
+//! IDs needs no permission to list the records.
 
-use clap::Args;
 use peat_gateway_api_types::derived_names::{derived_name, sink_name};
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::query::OwnerQuery;
@@ -18,7 +17,7 @@ use serde_json::Value;
 
 use crate::fields::{field, items};
 use crate::hexadecimal::hexadecimal;
-use crate::{Context, Exit, Failure, required_org};
+use crate::{Context, Exit, Failure, required_org, sink};
 
 /// Length of a ULID, with which most generated IDs end.
 const ULID_CHARACTERS: usize = 26;
@@ -28,28 +27,8 @@ const BINDING_DIGITS: usize = 24;
 const KEY_DIGITS: usize = 64;
 /// Maximum number of characters of a label in a derived label, so that the result fits the limit of 256 bytes.
 const LABEL_PREFIX_CHARACTERS_MAX: usize = 60;
-
-// A formation, specified by position or with `--formation`. A doc comment would become the help of every subcommand
-// that uses it.
-#[derive(Args, Debug)]
-#[group(required = true, multiple = false)]
-pub(crate) struct FormationArgument {
-    /// Formation ID
-    #[arg(value_name = "FORMATION")]
-    formation_id: Option<String>,
-    /// Formation ID, instead of the argument
-    #[arg(long)]
-    formation: Option<String>,
-}
-
-impl FormationArgument {
-    pub(crate) fn id(&self) -> String {
-        self.formation_id
-            .clone()
-            .or_else(|| self.formation.clone())
-            .expect("clap requires one of them")
-    }
-}
+/// Maximum number of records that a hint suggests. The listing command shows the rest.
+const SUGGESTIONS_MAX: usize = 3;
 
 /// A kind of record that has a name.
 struct Kind {
@@ -60,6 +39,8 @@ struct Kind {
     id: &'static str,
     name: &'static str,
     derived: Option<DeriveName>,
+    /// Describes a record in hints, for kinds whose names users may not have chosen.
+    describe: Option<fn(&Value) -> String>,
 }
 
 /// Returns the name that `export` may write for a record, from its own name and its ID.
@@ -67,7 +48,7 @@ type DeriveName = fn(Option<&str>, &str) -> String;
 
 macro_rules! kind {
     ($noun:literal, $list:literal, $view:ty: $id:ident, $($name:tt)+) => {
-        Kind { noun: $noun, list: $list, id: field!($view: $id).pointer(), name: field!($view: $($name)+).pointer(), derived: None }
+        Kind { noun: $noun, list: $list, id: field!($view: $id).pointer(), name: field!($view: $($name)+).pointer(), derived: None, describe: None }
     };
 }
 
@@ -75,7 +56,7 @@ impl Kind {
     /// Returns the ID of the record that has this ID, or else this name, or else this name in another letter case,
     /// or else this derived name.
     fn pick(&self, text: &str, records: &[Value]) -> Result<String, Failure> {
-        let Self { noun, list, id, name, derived } = *self;
+        let Self { noun, list, id, name, derived, .. } = *self;
         let text = trim(text);
         let lowercase = text.to_lowercase();
         let matching = |pointer: &str, matches: &dyn Fn(&str) -> bool| -> Vec<&str> {
@@ -108,9 +89,24 @@ impl Kind {
             )),
             None => Err(Failure::new(
                 Exit::NotFound,
-                format!("no {noun} has the name or ID {text:?}; see `peat-gateway {list}`"),
+                format!(
+                    "no {noun} has the name or ID {text:?}; {}see `peat-gateway {list}`",
+                    self.hint(&lowercase, records)
+                ),
             )),
         }
+    }
+
+    /// Suggests the records whose description contains the text, such as a sink that writes to a file of that name.
+    fn hint(&self, lowercase: &str, records: &[Value]) -> String {
+        let Some(describe) = self.describe else { return String::new() };
+        let described = records.iter().map(describe);
+        let similar = described.filter(|one| one.to_lowercase().contains(lowercase));
+        let similar = Vec::from_iter(similar.take(SUGGESTIONS_MAX));
+        if similar.is_empty() || lowercase.is_empty() {
+            return String::new();
+        }
+        format!("did you mean {}? Otherwise, ", replace_invisible(&similar.join(" or ")))
     }
 }
 
@@ -163,6 +159,33 @@ impl Context {
         Ok(org.or_else(|| formation.and_then(|_| self.default_org.clone())))
     }
 
+    /// Fails unless the organization exists, if there is one. This is for requests that don't send it to the gateway.
+    pub(crate) async fn check_org(&self, org: Option<&str>) -> Result<(), Failure> {
+        if let Some(org) = org {
+            self.client.send(requests::get_organization(org)).await?;
+        }
+        Ok(())
+    }
+
+    /// Like [`Context::check_formation`], for records that outlive their formation.
+    pub(crate) async fn warn_unless_formation_exists(
+        &self,
+        org: &str,
+        formation: &str,
+    ) -> Result<(), Failure> {
+        match self.check_formation(org, formation).await {
+            Err(failure) if failure.exit() == Exit::NotFound => {
+                self.check_org(Some(org)).await?;
+                eprintln!(
+                    "warning: there is no formation '{}'; this selects only what a deleted one has left",
+                    replace_invisible(formation)
+                );
+                Ok(())
+            }
+            checked => checked,
+        }
+    }
+
     /// Fails unless the formation exists, so that a typo in a filter doesn't pass for an empty result.
     pub(crate) async fn check_formation(&self, org: &str, formation: &str) -> Result<(), Failure> {
         self.client.send(requests::get_formation(org, formation)).await?;
@@ -172,6 +195,7 @@ impl Context {
     pub(crate) async fn sink_id(&self, org: &str, text: &str) -> Result<String, Failure> {
         let mut kind = kind!("sink", "sink list", SinkView: sink_id, name);
         kind.derived = Some(sink_name);
+        kind.describe = Some(sink::describe);
         self.find_unless_id(kind, text, requests::list_sinks(org)).await
     }
 
@@ -186,6 +210,7 @@ impl Context {
         org_id: Option<String>,
         text: &str,
     ) -> Result<String, Failure> {
+        self.check_org(org_id.as_deref().filter(|_| ends_with_ulid(text))).await?;
         let kind = kind!("API token", "api-token list", ApiTokenView: api_token_id, name);
         self.find_unless_id(kind, text, requests::list_api_tokens().query(&OwnerQuery { org_id }))
             .await
@@ -196,6 +221,7 @@ impl Context {
         org_id: Option<String>,
         text: &str,
     ) -> Result<String, Failure> {
+        self.check_org(org_id.as_deref().filter(|_| ends_with_ulid(text))).await?;
         let kind =
             kind!("session", "session list", OpenSessionView: session_id, (holder).principal);
         self.find_unless_id(kind, text, requests::list_sessions().query(&OwnerQuery { org_id }))
@@ -208,6 +234,7 @@ impl Context {
         text: &str,
     ) -> Result<String, Failure> {
         if text.bytes().rev().take_while(u8::is_ascii_hexdigit).count() >= BINDING_DIGITS {
+            self.check_org(org_id.as_deref()).await?;
             return Ok(text.to_owned());
         }
         let kind = kind!("role binding", "role bindings", BindingView: binding_id, subject.name);

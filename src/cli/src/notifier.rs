@@ -131,7 +131,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::List => {
             let rows: Vec<Value> = list().await?.iter().map(|one| row(&context, one)).collect();
-            context.print_rows_in_full(COLUMNS, &rows)
+            context.print_rows_in_full(COLUMNS, &context.by_name(COLUMNS, &rows))
         }
         Verb::Set(set) => {
             let stored = list()

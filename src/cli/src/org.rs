@@ -12,9 +12,13 @@ use serde_json::json;
 use super::confirm::Confirm;
 use super::fields::{columns, field};
 use super::history::{self, Limits};
+use super::leading::{self, OrgArgument};
 use super::output::Column;
 use super::overview::DryRun;
 use super::{Connection, Context, Failure, Format, amount, org_move, output};
+
+const NEW_ID_HELP: &str =
+    "Organization ID: 1-128 letters, digits, '_' and '-'; can't be changed later";
 
 /// Arguments of `org`.
 #[derive(Args, Debug)]
@@ -28,9 +32,11 @@ pub struct Arguments {
 #[derive(Subcommand, Debug)]
 enum Verb {
     /// Create an organization
+    #[command(mut_arg(leading::FIRST, leading::help(NEW_ID_HELP)))]
+    #[command(mut_arg("org", leading::help("Organization ID, instead of the first argument")))]
     Create {
-        /// Organization ID: 1-128 letters, digits, '_' and '-'; can't be changed later
-        org: String,
+        #[command(flatten)]
+        org: OrgArgument,
         /// Display name; defaults to the ID
         #[arg(long)]
         display_name: Option<String>,
@@ -39,18 +45,18 @@ enum Verb {
     List,
     /// Show an organization's quota usage
     Usage {
-        /// Organization ID or display name
-        org: String,
+        #[command(flatten)]
+        org: OrgArgument,
     },
     /// Show an organization
     Get {
-        /// Organization ID or display name
-        org: String,
+        #[command(flatten)]
+        org: OrgArgument,
     },
     /// Update an organization's name or quotas; omitted settings are left unchanged
     Update {
-        /// Organization ID or display name
-        org: String,
+        #[command(flatten)]
+        org: OrgArgument,
         /// Display name
         #[arg(long)]
         display_name: Option<String>,
@@ -62,14 +68,14 @@ enum Verb {
     },
     /// Show the size of the document history, and its retention
     History {
-        /// Organization ID or display name
-        org: String,
+        #[command(flatten)]
+        org: OrgArgument,
     },
     /// Limit the document history, permanently deleting what exceeds a limit; an omitted limit is removed, unless you add --merge
     #[command(group(ArgGroup::new("limit").args(["max_age", "max_bytes"]).required(true).multiple(true)))]
     SetRetention {
-        /// Organization ID or display name
-        org: String,
+        #[command(flatten)]
+        org: OrgArgument,
         #[command(flatten)]
         limits: Limits,
         /// Keep the limit that is omitted, instead of removing it
@@ -84,8 +90,8 @@ enum Verb {
     },
     /// Keep all document history from now on
     RemoveRetention {
-        /// Organization ID or display name
-        org: String,
+        #[command(flatten)]
+        org: OrgArgument,
         /// Fail unless the current revision matches
         #[arg(long, value_name = "REVISION")]
         if_match: Option<u64>,
@@ -95,8 +101,8 @@ enum Verb {
     Move(org_move::Verb),
     /// Delete an organization with its formations, sinks, documents and journal
     Delete {
-        /// Organization ID or display name
-        org: String,
+        #[command(flatten)]
+        org: OrgArgument,
         /// Fail unless the current revision matches
         #[arg(long, value_name = "REVISION")]
         if_match: Option<u64>,
@@ -153,30 +159,30 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     | Verb::Update { org, .. }
     | Verb::Delete { org, .. } = &mut verb
     {
-        *org = context.org(Some(org.clone())).await?;
+        org.id = context.org(Some(org.id())).await?;
     }
     let request = match verb {
         Verb::List => return context.list(requests::list_organizations(), COLUMNS).await,
         Verb::Create { org, display_name } => {
-            let display_name = display_name.unwrap_or_else(|| org.clone());
+            let display_name = display_name.unwrap_or_else(|| org.id());
             requests::create_organization(&NewOrganization {
-                org_id: org,
+                org_id: org.id,
                 display_name,
                 quotas: None,
             })
         }
         Verb::Move(verb) => return org_move::run(&context, verb).await,
-        Verb::Usage { org } => return usage(&context, &org).await,
-        Verb::Get { org } => requests::get_organization(org),
+        Verb::Usage { org } => return usage(&context, &org.id).await,
+        Verb::Get { org } => requests::get_organization(org.id),
         Verb::Update { org, display_name, quotas, if_match } => {
             let patch = OrganizationPatch { display_name, quotas: quotas.patch() };
-            requests::update_organization(org, &patch).if_match(if_match)
+            requests::update_organization(org.id, &patch).if_match(if_match)
         }
-        Verb::History { org } => return history::show(&context, &org).await,
+        Verb::History { org } => return history::show(&context, &org.id).await,
         Verb::SetRetention { org, limits, merge, if_match, yes } => {
             return history::set_retention(
                 &context,
-                &org,
+                &org.id,
                 limits.required()?,
                 merge,
                 if_match,
@@ -185,11 +191,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             .await;
         }
         Verb::RemoveRetention { org, if_match } => {
-            let request = requests::delete_history_retention(org).if_match(if_match);
+            let request = requests::delete_history_retention(org.id).if_match(if_match);
             return context.execute(request).await;
         }
         Verb::Delete { org, if_match, dry_run, confirm } => {
-            let request = requests::delete_organization(org).if_match(if_match);
+            let request = requests::delete_organization(org.id).if_match(if_match);
             return dry_run.delete_confirmed(&context, request, &confirm).await.map(drop);
         }
     };

@@ -1,34 +1,30 @@
 //! `org move`: moves an organization to a new cluster. Every step can be repeated after an interruption.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use peat_gateway_api_types::{AcceptanceBody, HandoverBody, MoveState, MoveView};
 use peat_gateway_client::requests;
 use peat_gateway_config::path_argument;
 use serde_json::json;
 
 use super::fields::columns;
+use super::leading::OrgArgument;
 use super::output::Column;
 use super::snapshot::Download;
-use super::{Context, Exit, Failure, Format, confirm};
+use super::{Context, Exit, Failure, Format, confirm, wait};
 
 /// How long `start` waits for the sinks to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
-/// Interval between reads of the state in that time.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The steps of a move.
 #[derive(Subcommand, Debug)]
 pub(super) enum Verb {
     /// On the source: stop the organization, and save the snapshot that `snapshot restore` makes its new cluster from
     Start {
-        /// Organization ID or display name
-        org: String,
-        /// File to write, or - for stdout; an existing file is replaced only with --overwrite
-        #[arg(value_parser = path_argument())]
-        file: PathBuf,
+        #[command(flatten)]
+        target: OrgArgument<SnapshotFile>,
         /// Replace FILE once the new snapshot is complete
         #[arg(long)]
         overwrite: bool,
@@ -38,13 +34,13 @@ pub(super) enum Verb {
     },
     /// Show how far the move has come in a cluster, and the next step
     Status {
-        /// Organization ID or display name
-        org: String,
+        #[command(flatten)]
+        org: OrgArgument,
     },
     /// On the source: permanently give the organization to its new cluster, and print the release code
     HandOver {
-        /// Organization ID or display name
-        org: String,
+        #[command(flatten)]
+        org: OrgArgument,
         /// The receipt that `org move status` shows on the target
         #[arg(long)]
         receipt: String,
@@ -57,17 +53,24 @@ pub(super) enum Verb {
     },
     /// On the target: start the organization
     Accept {
-        /// Organization ID or display name
-        org: String,
+        #[command(flatten)]
+        org: OrgArgument,
         /// The code that `org move hand-over` printed on the source
         #[arg(long, value_name = "CODE")]
         release_code: String,
     },
     /// On the source: cancel the move before its handover, and resume the organization
     Cancel {
-        /// Organization ID or display name
-        org: String,
+        #[command(flatten)]
+        org: OrgArgument,
     },
+}
+
+#[derive(Args, Debug)]
+pub(super) struct SnapshotFile {
+    /// File to write, or - for stdout; an existing file is replaced only with --overwrite
+    #[arg(value_parser = path_argument())]
+    file: PathBuf,
 }
 
 const COLUMNS: &[Column] = columns! { MoveView:
@@ -84,15 +87,17 @@ const COLUMNS: &[Column] = columns! { MoveView:
 /// # Errors
 /// The operator declined, the snapshot can't be saved, or the gateway rejects a request or is unreachable.
 pub(super) async fn run(context: &Context, verb: Verb) -> Result<(), Failure> {
-    let (Verb::Start { org, .. }
-    | Verb::Status { org }
-    | Verb::HandOver { org, .. }
-    | Verb::Accept { org, .. }
-    | Verb::Cancel { org }) = &verb;
-    let org = &context.org(Some(org.clone())).await?;
+    let specified = match &verb {
+        Verb::Start { target, .. } => target.id(),
+        Verb::Status { org }
+        | Verb::HandOver { org, .. }
+        | Verb::Accept { org, .. }
+        | Verb::Cancel { org } => org.id(),
+    };
+    let org = &context.org(Some(specified)).await?;
     let request = match verb {
-        Verb::Start { file, overwrite, yes, .. } => {
-            return start(context, org, &file, overwrite, yes).await;
+        Verb::Start { target, overwrite, yes } => {
+            return start(context, org, &target.operands.file, overwrite, yes).await;
         }
         Verb::Status { .. } => requests::get_move(org),
         Verb::HandOver { receipt, replace, yes, .. } => {
@@ -135,16 +140,14 @@ async fn start(
         );
         confirm::ask(is_confirmed)?;
     }
-    let mut view = context.client.call(requests::begin_move(org)).await?;
-    let started = Instant::now();
-    while view.state == MoveState::Stopping {
-        if started.elapsed() > STOP_TIMEOUT {
-            let text = "timed out waiting for the sinks to stop; check `cluster status` and run the command again, or \
-                        resume the organization with `org move cancel`";
-            return Err(Failure::new(Exit::Failed, text));
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-        view = context.client.call(requests::get_move(org)).await?;
+    context.client.call(requests::begin_move(org)).await?;
+    let has_stopped = wait::at_most(STOP_TIMEOUT, async || {
+        Ok(context.client.call(requests::get_move(org)).await?.state != MoveState::Stopping)
+    });
+    if !has_stopped.await? {
+        let text = "timed out waiting for the sinks to stop; check `cluster status` and run the command again, or \
+                    resume the organization with `org move cancel`";
+        return Err(Failure::new(Exit::Failed, text));
     }
     download.save(context, requests::get_move_snapshot(org)).await?;
     eprintln!(

@@ -63,7 +63,9 @@ const REMOVAL: &[Column] = columns! { DeletionPreview:
 /// Prints the search results.
 pub(super) async fn search(arguments: SearchArguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    context.list(requests::search().query(&SearchQuery { q: Some(arguments.text) }), HITS).await
+    context
+        .list_in_order(requests::search().query(&SearchQuery { q: Some(arguments.text) }), HITS)
+        .await
 }
 
 /// Prints each message as a line of JSON, until stdout is closed or the node closes the stream.

@@ -7,6 +7,7 @@ use peat_gateway_client::requests;
 use peat_gateway_state::record::{CollectionPolicy, may_remove_more};
 use serde_json::{Map, Value, json};
 
+use super::leading::FormationArgument;
 use super::output::Format;
 use super::{Context, Exit, Failure, confirm, durations, input, output};
 
@@ -14,8 +15,8 @@ use super::{Context, Exit, Failure, confirm, durations, input, output};
 pub(crate) enum Verb {
     /// List the policies; the first that matches a collection applies
     List {
-        /// Formation ID
-        formation: String,
+        #[command(flatten)]
+        formation: FormationArgument,
     },
     /// Change options of the policy that applies to a collection or pattern; omitted options stay as they are
     Update(Update),
@@ -23,18 +24,16 @@ pub(crate) enum Verb {
     Set(Set),
     /// Remove the policy of a collection or pattern; documents that have expired don't return
     Remove {
-        /// Formation ID
-        formation: String,
-        /// Collection or pattern, as listed
-        collection: String,
+        #[command(flatten)]
+        target: FormationArgument<Collection>,
         /// Don't ask for confirmation
         #[arg(short, long)]
         yes: bool,
     },
     /// Add Peat's own defaults: expiry of beacons and platforms, `_deleted`, and the version fields of its types
     Preset {
-        /// Formation ID
-        formation: String,
+        #[command(flatten)]
+        formation: FormationArgument,
         /// Don't ask for confirmation
         #[arg(short, long)]
         yes: bool,
@@ -42,11 +41,15 @@ pub(crate) enum Verb {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct Set {
-    /// Formation ID
-    formation: String,
+pub(crate) struct Collection {
     /// Collection, or a pattern in which `*` matches any text
     collection: String,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct Set {
+    #[command(flatten)]
+    target: FormationArgument<Collection>,
     /// Delete a document after this long without an update, such as `1h`
     #[arg(long, value_name = "DURATION", value_parser = durations::MILLISECONDS)]
     expire_after: Option<u64>,
@@ -106,7 +109,7 @@ fn two_paths(text: &str) -> Result<(String, String), &'static str> {
 
 impl Set {
     fn rule(self) -> PolicyRule {
-        let mut rule = PolicyRule::new(self.collection);
+        let mut rule = PolicyRule::new(self.target.operands.collection);
         rule.expire_after_ms = self.expire_after;
         rule.absence_ms = self.absence;
         rule.version_fields = self.version_fields;
@@ -124,12 +127,12 @@ impl Set {
 /// # Errors
 /// The operator declined, or the gateway rejects a request or is unreachable.
 pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), Failure> {
-    let (Verb::List { formation }
-    | Verb::Set(Set { formation, .. })
-    | Verb::Update(Update { set: Set { formation, .. }, .. })
-    | Verb::Remove { formation, .. }
-    | Verb::Preset { formation, .. }) = &verb;
-    let app = formation.clone();
+    let app = match &verb {
+        Verb::List { formation } | Verb::Preset { formation, .. } => formation.id(),
+        Verb::Set(Set { target, .. })
+        | Verb::Update(Update { set: Set { target, .. }, .. })
+        | Verb::Remove { target, .. } => target.id(),
+    };
     let response = context.client.send(requests::get_policies(org, &app)).await?;
     let stored = response.decode()?;
     let mut body = PoliciesBody::new(stored.policies.clone(), matches!(verb, Verb::Preset { .. }));
@@ -137,7 +140,8 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
     let is_confirmed = match verb {
         Verb::List { .. } => return print(context, &stored),
         Verb::Preset { yes, .. } => yes,
-        Verb::Remove { collection, yes, .. } => {
+        Verb::Remove { target, yes } => {
+            let Collection { collection } = target.operands;
             let at = body.policies.iter().position(|rule| rule.collection == collection);
             let missing = || {
                 Failure::new(

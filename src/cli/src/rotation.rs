@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::confirm::{self, Confirm};
 use super::fields::{columns, field};
-use super::names::FormationArgument;
+use super::leading::FormationArgument;
 use super::output::{self, Column, Format};
 use super::{Context, Exit, Failure, durations, peat_node};
 

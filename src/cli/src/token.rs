@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::fields::{columns, field};
 use super::grant::Grant;
-use super::names::FormationArgument;
+use super::leading::FormationArgument;
 use super::output::{Column, Format};
 use super::{Connection, Context, Exit, Failure, durations, output};
 

@@ -37,8 +37,15 @@ impl FormationRef {
 
     /// Returns the formation's record, or `not_found`.
     pub fn formation(&self, snapshot: &Snapshot) -> Result<Formation, Error> {
-        query::formation(snapshot.reader(), &self.org, &self.app)?
-            .ok_or_else(|| Error::not_found("formation", self.app.as_str()))
+        query::formation(snapshot.reader(), &self.org, &self.app)?.ok_or_else(|| self.not_found())
+    }
+
+    /// Returns an error that names both IDs, because a device must not learn which of them is wrong.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn not_found(&self) -> Error {
+        Error::not_found(&format!("formation '{}' in an organization", self.app), self.org.as_str())
     }
 }
 

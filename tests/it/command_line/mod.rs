@@ -3,8 +3,12 @@
 mod completion;
 mod contexts;
 mod durations;
+mod mistyped;
+mod name_order;
 mod names;
+mod spellings;
 mod support_bundle;
+mod tree;
 
 use std::time::Duration;
 

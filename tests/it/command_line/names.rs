@@ -96,6 +96,9 @@ fn unnamed_sink_and_rule_are_known_by_their_exported_names() {
             assert!(run(line).stdout.contains(&name), "{line}");
         }
         assert_eq!(json(&get)["name"], Value::Null);
+        let hint = run("sink status ALL").failed(3);
+        assert!(hint.contains(&format!("did you mean {name} (file all)?")), "{hint}");
+        assert!(!run("sink status other").failed(3).contains("did you mean"));
         let api = cluster.any();
         assert_eq!(api.read(&format!("/search?q={name}")).await[0]["name"], name);
         assert_eq!(api.read(&format!("/orgs/acme/sinks?q={name}")).await[0]["sink_id"], id(&sink));

@@ -15,11 +15,11 @@ async fn total(fixture: &Fixture, path: &str) -> String {
 
 pub(super) async fn listings_are_searched_filtered_sorted_and_counted(fixture: &Fixture) {
     for (query, names) in [
-        ("sort=-node_id", &["drone-9", "drone-70", "drone-7"][..]),
+        ("sort=-node_id", &["drone-70", "drone-9", "drone-7"][..]),
         ("q=+NE-7+", &["drone-7", "drone-70"]),
         ("q=70+drone", &["drone-70"]),
-        // Equal values are ordered by ID, so that no page repeats or skips a row.
-        ("sort=-state&filter=State:Valid,+connected:false", &["drone-9", "drone-70", "drone-7"]),
+        // Equal values are ordered by name and then by ID, so that no page repeats or skips a row.
+        ("sort=-state&filter=State:Valid,+connected:false", &["drone-70", "drone-9", "drone-7"]),
         ("filter=state:revoked", &[]),
     ] {
         let all = pages(fixture, &format!("/certificates?name=dro&{query}&limit=1")).await;

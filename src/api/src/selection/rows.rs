@@ -1,5 +1,6 @@
 //! What each listing can search, filter and sort. `docs/reference/api.md` has the same table.
 
+use peat_gateway_api_types::internal::natural_key;
 use peat_gateway_api_types::{
     ApiTokenView, BindingView, DevicePresenceView, DeviceView, FormationResource, FormationSummary,
     InboxEntry, LinkView, OpenSessionView, OrganizationView, PeerView, RevocationView,
@@ -18,6 +19,11 @@ const PRESENCE_STATES: &[&str] = &["connected", "disconnected", "silent", "retir
 const TIERS: &[&str] = &["authority", "infrastructure", "endpoint", "edge"];
 
 fn text(value: &str) -> Key {
+    Key::Text(natural_key(value))
+}
+
+/// Returns a generated ID, whose digits aren't numbers. Such IDs sort by the time of their creation.
+fn generated_id(value: &str) -> Key {
     Key::Text(value.to_lowercase())
 }
 
@@ -103,7 +109,7 @@ pub(crate) struct SinkRow {
 
 impl Row for SinkRow {
     const FIELDS: &'static [Field<Self>] = &[
-        Field::new("sink_id", &[], |row| text(&row.sink.sink_id)),
+        Field::new("sink_id", &[], |row| generated_id(&row.sink.sink_id)),
         Field::new("name", &[], |row| text(row.sink.spec.name.as_deref().unwrap_or_default())),
         Field::new("enabled", BOOLEANS, |row| word(row.sink.spec.enabled)),
         Field::new("created_at", &[], |row| Number(row.sink.created_at)),
@@ -205,7 +211,11 @@ impl Row for DevicePresenceView {
     }
 
     fn texts(&self) -> Vec<&str> {
-        self.keys.iter().map(|key| key.node_id.as_deref().unwrap_or(&key.endpoint_id)).collect()
+        let certified =
+            self.keys.iter().map(|key| key.node_id.as_ref().unwrap_or(&key.endpoint_id));
+        let of_unit = self.unit.iter().flat_map(|unit| unit.callsign.iter().chain(&unit.documents));
+        // A node ID that is derived from the shared key belongs to no certificate.
+        certified.chain(&self.node_id).chain(of_unit).map(String::as_str).collect()
     }
 }
 
@@ -227,7 +237,7 @@ impl Row for RevocationView {
 
 impl Row for TokenView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field::new("token_id", &[], |row| text(&row.token_id)),
+        Field::new("token_id", &[], |row| generated_id(&row.token_id)),
         Field::new("label", &[], |row| text(&row.label)),
         Field::new("state", &["valid", "used_up", "expired", "revoked"], |row| match row {
             token if token.revoked => text("revoked"),

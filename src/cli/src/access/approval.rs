@@ -154,7 +154,7 @@ pub(crate) async fn run(
             };
             context.show(requests::request_approval(org, &body), COLUMNS).await
         }
-        Verb::List => context.list(requests::list_approvals(org), COLUMNS).await,
+        Verb::List => context.list_in_order(requests::list_approvals(org), COLUMNS).await,
         Verb::Approve { id } => context.show(requests::approve_act(org, id), COLUMNS).await,
         Verb::Deny { id } => context.execute(requests::delete_approval(org, id)).await,
     }

@@ -90,7 +90,10 @@ pub(crate) async fn run(
     let context = connection.connect(&Process)?;
     let org = context.optional_org(org).await?;
     match verb {
-        Verb::List => context.list(requests::list_roles(), ROLES).await,
+        Verb::List => {
+            context.check_org(org.as_deref()).await?;
+            context.list_in_order(requests::list_roles(), ROLES).await
+        }
         Verb::Bindings => {
             context
                 .list(requests::list_bindings().query(&OwnerQuery { org_id: org }), BINDINGS)
@@ -122,6 +125,11 @@ pub(crate) async fn run(
                 org_id: context.org_of(org, formation.as_deref()).await?,
                 app_id: formation,
             };
+            // The gateway also evaluates roles for a scope that doesn't exist.
+            match body.org_id.as_deref().zip(body.app_id.as_deref()) {
+                Some((org, formation)) => context.check_formation(org, formation).await?,
+                None => context.check_org(body.org_id.as_deref()).await?,
+            }
             let verdict = context.client.send(requests::check_access(&body)).await?;
             if !verdict.decode()?.allowed {
                 let reason = field!(AccessVerdict: reason).text(verdict.json());

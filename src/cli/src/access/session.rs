@@ -56,6 +56,7 @@ pub(crate) async fn run(
     let org = context.optional_org(org).await?;
     match verb {
         Verb::Show => {
+            context.check_org(org.as_deref()).await?;
             let session = context.client.send(requests::get_session()).await?.into_json();
             let mut text = context.record(HOLDER, &session);
             if context.format == Format::Table {
@@ -65,6 +66,8 @@ pub(crate) async fn run(
             Ok(output::write(&text)?)
         }
         Verb::List { mine } => {
+            // The caller's own sessions are listed whatever the organization.
+            context.check_org(org.as_deref().filter(|_| mine)).await?;
             let request = requests::list_sessions()
                 .query(&OwnerQuery { org_id: org })
                 .query(&MineQuery { mine: Some(mine) });

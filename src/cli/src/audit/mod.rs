@@ -11,7 +11,9 @@ use peat_gateway_client::requests;
 use peat_gateway_config::Process;
 
 use self::search::{Count, ENTRY_COLUMNS, Export, List, prepare_for_table};
+use super::certificate::Node;
 use super::fields::{columns, field};
+use super::leading::FormationArgument;
 use super::output::Column;
 use super::{Connection, Context, Exit, Failure, required_org};
 
@@ -51,13 +53,7 @@ enum Verb {
         yes: bool,
     },
     /// Show who admitted a device, and when
-    Device {
-        /// Node ID of the device
-        node: String,
-        /// Formation of the device
-        #[arg(long, value_name = "FORMATION")]
-        formation: String,
-    },
+    Device(FormationArgument<Node>),
     /// List rejected requests from an organization's devices, newest first; these are stored in the cluster's chain
     #[command(alias = "refused-devices")]
     RejectedDevices(List),
@@ -110,17 +106,20 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let context = arguments.connection.connect(&Process)?;
     let formation = match &arguments.verb {
-        Verb::List(list) => list.conditions.formation(),
+        Verb::List(list) | Verb::RejectedDevices(list) => list.conditions.formation(),
         Verb::Count(count) => count.conditions.formation(),
         Verb::Export(export) => export.conditions.formation(),
         _ => None,
     };
     let org = context.org_of(arguments.org, formation).await?;
     let org = match arguments.verb {
-        Verb::RejectedDevices(_) | Verb::Device { .. } => Some(context.org(org).await?),
+        Verb::RejectedDevices(_) | Verb::Device(_) => Some(context.org(org).await?),
         _ => org,
     };
     let org = org.as_deref();
+    if let Some((org, formation)) = org.zip(formation) {
+        context.warn_unless_formation_exists(org, formation).await?;
+    }
     let request = match arguments.verb {
         Verb::List(list) => {
             let request = org.map_or_else(requests::get_cluster_audit, requests::get_audit);
@@ -143,8 +142,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             .await;
         }
         Verb::Forward(verb) => return verb.run(&context, org).await,
-        Verb::Device { node, formation } => {
-            let request = requests::get_admission(required_org(org)?, formation, node);
+        Verb::Device(target) => {
+            let request =
+                requests::get_admission(required_org(org)?, target.id(), target.operands.node);
             return context.show(request, ADMISSION_COLUMNS).await;
         }
         Verb::Status => {

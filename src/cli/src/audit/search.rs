@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::fields::{columns, field};
 use crate::input::one_of;
+use crate::leading::{self, FormationFilter};
 use crate::newest::Pages;
 use crate::output::{Column, Format};
 use crate::{Context, Failure, amount, required_org, words};
@@ -32,15 +33,17 @@ pub(super) const ENTRY_COLUMNS: &[Column] = columns! { AuditEntryView:
     ("PREVIOUS", previous),
     ("HASH", hash),
 };
+const FORMATION_HELP: &str =
+    "Only entries for this formation and its certificates, tokens and documents";
 const LISTED_COLUMNS: usize = 10;
 /// The details whose values can contain JSON.
 const JSON_DETAILS: [&str; 3] = ["destination", "settings", "when"];
 
 #[derive(Args, Debug)]
+#[command(mut_arg(leading::FIRST, leading::help(FORMATION_HELP)))]
 pub(super) struct Conditions {
-    /// Only entries for this formation and its certificates, tokens and documents
-    #[arg(long = "formation", value_name = "FORMATION")]
-    app_id: Option<String>,
+    #[command(flatten)]
+    formation: FormationFilter,
     /// Only entries whose caller name contains this text
     #[arg(long, value_name = "NAME")]
     actor: Option<String>,
@@ -100,15 +103,15 @@ fn export_format() -> impl TypedValueParser<Value = ExportFormat> {
 
 impl Conditions {
     pub(super) fn formation(&self) -> Option<&str> {
-        self.app_id.as_deref()
+        self.formation.0.as_deref()
     }
 
     fn query(self, org: Option<&str>) -> Result<AuditSearchQuery, Failure> {
-        if self.app_id.is_some() {
+        if self.formation.0.is_some() {
             required_org(org)?;
         }
         Ok(AuditSearchQuery {
-            app_id: self.app_id,
+            app_id: self.formation.0,
             actor: self.actor,
             action: self.action,
             target: self.target,

@@ -24,6 +24,7 @@ use peat_gateway_host::clock::unix_ms;
 use serde_json::{Value, json};
 
 use crate::grant::Grant;
+use crate::leading::FormationArgument;
 use crate::output::Column;
 use crate::{Context, Exit, Failure, amount, durations};
 use devices::{Device, Request};
@@ -38,13 +39,19 @@ const ERROR: &str = "error";
 const COLUMNS: &[Column] =
     &[("LINE", "/line"), ("DEVICE", "/name"), ("STATUS", "/status"), ("DETAIL", "/detail")];
 
-/// Arguments of `enrollment import`.
 #[derive(Args, Debug)]
-pub(crate) struct Arguments {
+pub(crate) struct DeviceFile {
     /// CSV file with a `name` column, and optionally `public_key`, `tier`, `permissions` and `valid_for`, which
     /// override the options; `-` reads standard input
     #[arg(value_parser = path_argument())]
     file: PathBuf,
+}
+
+/// Arguments of `enrollment import`.
+#[derive(Args, Debug)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    pub(crate) target: FormationArgument<DeviceFile>,
     /// CSV file that receives each device's secret token and join string; pass the same file to resume
     #[arg(long, value_name = "FILE", value_parser = path_argument(), required_unless_present = "dry_run")]
     results: Option<PathBuf>,
@@ -71,7 +78,7 @@ pub(crate) async fn run(
     formation: &str,
     arguments: Arguments,
 ) -> Result<(), Failure> {
-    let devices = devices::read(&arguments.file, &arguments.grant)?;
+    let devices = devices::read(&arguments.target.operands.file, &arguments.grant)?;
     let mut results = Results::open(arguments.results.as_deref(), org, formation)?;
     let mut planner = Planner::fetch(&context.client, org, formation, arguments.replace).await?;
     let steps: Vec<(&Device, Action<'_>)> =
@@ -157,7 +164,10 @@ fn report<'a>(
     for (Device { line, name, .. }, (status, detail)) in rows {
         table.push(json!({ "line": line, "name": name, "status": status, "detail": detail }));
         if status == ERROR {
-            errors.push(format!("{}:{line}: {name:?}: {detail}", arguments.file.display()));
+            errors.push(format!(
+                "{}:{line}: {name:?}: {detail}",
+                arguments.target.operands.file.display()
+            ));
         }
     }
     context.print_rows(COLUMNS, &table)?;

@@ -170,10 +170,14 @@ async fn only_provider(client: &Client, org: Option<&str>) -> Result<String, Fai
     let names = if own.is_empty() { platform } else { own };
     match names.as_slice() {
         [only] => Ok((*only).to_owned()),
-        [] => Err(Failure::new(
-            Exit::NotFound,
-            "no identity provider found; specify your organization with --org, or contact an administrator",
-        )),
+        [] => {
+            // The gateway doesn't tell an anonymous caller which organizations exist.
+            let remedy = match org {
+                Some(org) => format!("there is no organization '{org}', or it has none"),
+                None => "specify your organization with --org, or contact an administrator".into(),
+            };
+            Err(Failure::new(Exit::NotFound, format!("no identity provider found; {remedy}")))
+        }
         several => Err(Failure::new(
             Exit::Usage,
             format!(

@@ -17,7 +17,7 @@ use serde_json::{Map, Value};
 use self::condition::{condition, equality, object};
 use super::fields::{columns, field, items};
 use super::grant::Grant;
-use super::names::FormationArgument;
+use super::leading::{self, FormationArgument, FormationFilter};
 use super::output::{Column, Format};
 use super::{Connection, Exit, Failure, credential_files, output};
 
@@ -38,11 +38,11 @@ enum Verb {
     /// Add a rule
     Create(RuleOptions),
     /// List rules in evaluation order
-    List {
-        /// Only the rules that apply to this formation
-        #[arg(long)]
-        formation: Option<String>,
-    },
+    #[command(mut_arg(
+        leading::FIRST,
+        leading::help("Only the rules that apply to this formation")
+    ))]
+    List(FormationFilter),
     /// Show a rule
     Get {
         /// Rule ID or label
@@ -207,7 +207,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .execute(requests::delete_rule(org, context.rule_id(org, &rule).await?))
                 .await;
         }
-        Verb::List { formation } => {
+        Verb::List(FormationFilter(formation)) => {
             let mut rules =
                 items(context.client.list(requests::list_rules(org)).await?.json()).to_vec();
             if let Some(formation) = formation {

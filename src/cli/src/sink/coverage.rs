@@ -14,9 +14,6 @@ use crate::fields::{columns, items};
 use crate::output::Column;
 use crate::{Context, Exit, Failure, confirm, exit_of, wait};
 
-/// Interval between checks of a backfill's progress.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
-
 const EXPLANATION_COLUMNS: &[Column] = columns! { DeliveryExplanation:
     ("FORMATION", app_id),
     ("SEQUENCE", sequence),
@@ -72,6 +69,9 @@ pub(super) async fn explain(
     document: &str,
     wait_secs: Option<u64>,
 ) -> Result<(), Failure> {
+    if let Some(formation) = &formation {
+        context.check_formation(org, formation).await?;
+    }
     let mut query = DeliveryQuery::default();
     query.app_id = formation;
     let request = || requests::explain_delivery(org, sink, document).query(&query);
@@ -121,19 +121,22 @@ pub(super) async fn backfill(
     if dismiss {
         return Ok(context.client.send(requests::dismiss_backfill(org, sink)).await.map(drop)?);
     }
+    if let Some(formation) = &formation {
+        context.check_formation(org, formation).await?;
+    }
     let mut body = BackfillBody::default();
     body.app_id = formation;
     body.collection = collection;
     body.document_id = document;
     body.all = all;
-    let mut running =
-        context.client.call(requests::start_backfill(org, &sink, &body)).await?.backfills;
+    let running = context.client.call(requests::start_backfill(org, &sink, &body)).await?.backfills;
     if no_wait {
         return context.print_rows(BACKFILL_COLUMNS, items(&json!(running)));
     }
     // Backfills run in order, so a later one doesn't delay this one.
     let own = running.last().map_or(0, |last| last.backfill_id);
-    loop {
+    wait::indefinitely(async || {
+        let running = context.client.call(requests::get_sink_coverage(org, &sink)).await?.backfills;
         let status = context.client.call(requests::get_sink_status(org, &sink)).await?;
         if running.iter().all(|one| one.backfill_id > own) {
             if status.dead_letters > 0 {
@@ -143,7 +146,7 @@ pub(super) async fn backfill(
                 );
             }
             eprintln!("The backfill has finished.");
-            return Ok(());
+            return Ok(true);
         }
         if matches!(status.state, SinkState::Paused | SinkState::Suspended | SinkState::Off) {
             let message = format!(
@@ -152,9 +155,9 @@ pub(super) async fn backfill(
             );
             return Err(Failure::new(Exit::Failed, message));
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
-        running = context.client.call(requests::get_sink_coverage(org, &sink)).await?.backfills;
-    }
+        Ok(false)
+    })
+    .await
 }
 
 /// Offers a backfill after a change that needs one, or starts it if it was `requested`.

@@ -98,6 +98,9 @@ const COUNT_COLUMNS: &[Column] = columns! { CountView: ("DEAD LETTERS", letters)
 /// # Errors
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), Failure> {
+    if let Some(formation) = verb.formation() {
+        context.warn_unless_formation_exists(org, formation).await?;
+    }
     match verb {
         Verb::List { sink, filter } => {
             let query = DeadLettersQuery {
@@ -107,7 +110,7 @@ pub(super) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
                 answer: filter.response,
                 ..Default::default()
             };
-            context.list(requests::list_letters(org, sink).query(&query), COLUMNS).await
+            context.list_in_order(requests::list_letters(org, sink).query(&query), COLUMNS).await
         }
         Verb::Show { sink, sequence } => {
             let columns = [COLUMNS, DETAIL_COLUMNS].concat();
@@ -135,6 +138,16 @@ pub(super) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
 }
 
 impl Verb {
+    fn formation(&self) -> Option<&str> {
+        match self {
+            Self::Show { .. } => None,
+            Self::List { filter, .. } => filter.formation.as_deref(),
+            Self::Redrive { selection } | Self::Discard { selection, .. } => {
+                selection.filter.formation.as_deref()
+            }
+        }
+    }
+
     /// Returns the ID or name of the sink.
     pub(super) fn sink(&mut self) -> &mut String {
         match self {

@@ -97,7 +97,7 @@ pub(super) async fn overview(context: &Context, org: &str, sinks: &[Value]) -> R
 
 /// Lists a sink's most recent delivery attempts.
 pub(super) async fn attempts(context: &Context, org: &str, sink: &str) -> Result<(), Failure> {
-    context.list(requests::list_attempts(org, sink), ATTEMPT_COLUMNS).await
+    context.list_in_order(requests::list_attempts(org, sink), ATTEMPT_COLUMNS).await
 }
 
 /// Sends a test event to a sink. Fails if the event isn't delivered.

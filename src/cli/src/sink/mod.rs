@@ -21,7 +21,8 @@ use serde_json::Value;
 
 use super::fields::{columns, field, items};
 use super::input::one_of;
-use super::output::{Column, Format};
+use super::leading::{self, FormationFilter};
+use super::output::{Column, Format, table_cell};
 use super::overview::DryRun;
 use super::{Connection, Context, Failure, amount, durations};
 use destination::Destination;
@@ -94,11 +95,11 @@ enum Verb {
         test: bool,
     },
     /// List the organization's sinks
-    List {
-        /// Only the sinks that receive this formation's events
-        #[arg(long)]
-        formation: Option<String>,
-    },
+    #[command(mut_arg(
+        leading::FIRST,
+        leading::help("Only the sinks that receive this formation's events")
+    ))]
+    List(FormationFilter),
     /// Show a sink's settings
     Get {
         /// Sink ID or name
@@ -194,7 +195,7 @@ impl Verb {
     /// Returns the ID or name of the sink that the subcommand applies to.
     fn sink(&mut self) -> Option<&mut String> {
         match self {
-            Self::Create { .. } | Self::List { .. } => None,
+            Self::Create { .. } | Self::List(_) => None,
             Self::Status { sink, .. } => sink.as_mut(),
             Self::Get { sink }
             | Self::Credentials { sink }
@@ -254,7 +255,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let request = match verb {
         Verb::DeadLetters(verb) => return dead_letters::run(&context, org, verb).await,
-        Verb::List { formation } => {
+        Verb::List(FormationFilter(formation)) => {
             return context.print_rows(COLUMNS, &list(&context, org, formation).await?);
         }
         Verb::Credentials { sink } => {
@@ -315,6 +316,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     print(&context, context.client.send(request).await?.into_json())
 }
 
+/// Returns a sink's name and destination, such as `sink-7f3k2q (file events)`.
+pub(crate) fn describe(sink: &Value) -> String {
+    let mut sink = sink.clone();
+    defaults::fill_in_name(&mut sink);
+    defaults::name_bucket(&mut sink);
+    let destination = table_cell(&sink, field!(SinkView: sink_type).pointer());
+    format!("{} ({destination})", field!(SinkView: name).text(&sink))
+}
+
 /// Prints one sink with all of its settings.
 fn print(context: &Context, mut sink: Value) -> Result<(), Failure> {
     let mut columns = [COLUMNS, DETAIL_COLUMNS].concat();
@@ -353,5 +363,5 @@ async fn list(
         sinks.iter_mut().for_each(defaults::fill_in_name);
         sinks.iter_mut().for_each(defaults::name_bucket);
     }
-    Ok(sinks)
+    Ok(context.by_name(COLUMNS, &sinks))
 }

@@ -66,7 +66,7 @@ impl EncryptedGenesis {
         snapshot: &Snapshot,
     ) -> Result<Self, Error> {
         let genesis = query::genesis(snapshot.reader(), &scope.org, &scope.app)?
-            .ok_or_else(|| Error::not_found("formation", scope.app.as_str()))?;
+            .ok_or_else(|| scope.not_found())?;
         let scope = scope.clone();
         let mesh_id = formation.mesh_id.clone();
         Ok(Self { scope, mesh_id, genesis, seal_domain: seal_domain(snapshot)? })

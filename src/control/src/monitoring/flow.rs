@@ -123,7 +123,11 @@ impl EventFlow {
         limit: usize,
     ) -> Result<Reply<Page<FlowSeries>>, Error> {
         scope.authorize(&call.caller, Operation::ReadSink)?;
-        let index = self.store.read(call).await?.index();
+        let index = {
+            let snapshot = self.store.read(call).await?;
+            scope.check_exists(snapshot.reader())?;
+            snapshot.index()
+        };
         let flows = self.current(index).await?;
         let visible = flows.iter().filter(|(org, _)| {
             Some(org.as_str()) > after

@@ -194,11 +194,7 @@ impl FlowHistory {
         let tiers = self.tiers.clone();
         self.store
             .read_blocking(call, move |reader, caller| {
-                if let Some(org) = &scope.org
-                    && !query::has_organization(reader, &OrgId::from_trusted(org))?
-                {
-                    return Err(Error::not_found("organization", org));
-                }
+                scope.check_exists(reader)?;
                 let tiers = tiers.lock().unwrap_or_else(PoisonError::into_inner);
                 let resolution = usize::from(range_ms > RESOLUTIONS[0].range_ms);
                 let tier = &tiers[resolution];

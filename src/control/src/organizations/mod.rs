@@ -4,6 +4,7 @@ pub(crate) mod deletions;
 pub(crate) mod import;
 pub(crate) mod ingress;
 pub(crate) mod journal;
+mod missing_parent;
 pub(crate) mod moves;
 pub(crate) mod removal;
 pub(crate) mod usage;

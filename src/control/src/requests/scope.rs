@@ -7,8 +7,8 @@ use peat_gateway_state::keys::KeyRange;
 use peat_gateway_state::record::Formation;
 use peat_gateway_state::{Reader, Space, keys, query};
 
-use crate::Error;
 use crate::access::{Caller, Operation, Resource, authorize};
+use crate::{Error, app_id, org_id};
 
 #[doc(hidden)]
 pub use crate::compat::names::scope::*;
@@ -56,6 +56,22 @@ impl Scope {
         is_within && caller.may(operation, resource)
     }
 
+    /// Fails if the organization or its formation doesn't exist, because an empty result would hide a mistyped ID.
+    /// The caller must have been authorized for this scope.
+    pub(crate) fn check_exists(&self, reader: &dyn Reader) -> Result<(), Error> {
+        let Some(org) = &self.org else { return Ok(()) };
+        let id = org_id(org)?;
+        if !query::has_organization(reader, &id)? {
+            return Err(Error::not_found("organization", org));
+        }
+        if let Some(app) = &self.app
+            && query::formation(reader, &id, &app_id(app)?)?.is_none()
+        {
+            return Err(Error::not_found("formation", app));
+        }
+        Ok(())
+    }
+
     /// Returns the key ranges to read, in order. A tenant's request never reads another tenant's rows.
     pub(crate) fn ranges(&self, caller: &Caller) -> Vec<KeyRange> {
         match &self.org {
@@ -74,12 +90,7 @@ impl Scope {
         caller: &Caller,
         operation: Operation,
     ) -> Result<Vec<Formation>, Error> {
-        // Returning an empty list would hide a mistyped ID.
-        if let Some(org) = &self.org
-            && !query::has_organization(reader, &OrgId::from_trusted(org))?
-        {
-            return Err(Error::not_found("organization", org));
-        }
+        self.check_exists(reader)?;
         let mut found = Vec::new();
         for range in self.ranges(caller) {
             query::scan_records(
@@ -99,7 +110,11 @@ impl Scope {
                 },
             )?;
         }
-        Ok(found)
+        match &self.app {
+            // Only visible formations count, so this doesn't reveal those of other organizations.
+            Some(app) if found.is_empty() => Err(Error::not_found("formation", app)),
+            _ => Ok(found),
+        }
     }
 }
 

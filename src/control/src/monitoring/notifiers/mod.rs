@@ -90,7 +90,7 @@ impl Notifiers {
     /// its nodes come first.
     ///
     /// # Errors
-    /// The caller isn't allowed to read any formation in `scope`.
+    /// The caller isn't allowed to read any formation in `scope`, or its organization or formation doesn't exist.
     pub async fn problems(
         &self,
         call: &Call,
@@ -101,7 +101,11 @@ impl Notifiers {
             scope.authorize(&call.caller, Operation::ReadFormation)?;
         }
         // A node without a quorum has stale problems, so the read must fail there like any other.
-        let index = self.store.read(call).await?.index();
+        let index = {
+            let snapshot = self.store.read(call).await?;
+            scope.check_exists(snapshot.reader())?;
+            snapshot.index()
+        };
         let mut entries = problems::shared(registry);
         if scope.org.is_none() && call.caller.may(Operation::ReadCluster, Resource::Platform) {
             entries.extend(problems::of_members(&self.nodes, registry).await?);

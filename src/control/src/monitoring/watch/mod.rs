@@ -119,7 +119,7 @@ impl Watches {
     /// Starts a watch after the log index `after`, or at the current index. Doesn't require a quorum.
     ///
     /// # Errors
-    /// The scope specifies an organization that the caller may not read, or this node doesn't reach the required
+    /// The scope specifies an organization that doesn't exist or that the caller may not read, or this node doesn't reach the required
     /// index.
     pub async fn start(
         &self,
@@ -131,7 +131,7 @@ impl Watches {
         if scope.org.is_some() {
             scope.authorize(&call.caller, Operation::ReadOrganization)?;
         }
-        drop(self.store.read_since(call.consistency.min_index).await?);
+        scope.check_exists(self.store.read_since(call.consistency.min_index).await?.reader())?;
         let watches = self.clone();
         let (feed, index) = tokio::task::spawn_blocking(move || watches.join_feed())
             .await
