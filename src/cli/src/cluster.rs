@@ -1,6 +1,7 @@
 //! `cluster`: manages the gateway's nodes.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::invisible_chars::replace_invisible;
@@ -11,13 +12,16 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use serde_json::Value;
+use peat_gateway_config::internal::duration::seconds_within;
+use serde_json::{Value, json};
 
 use super::fields::{columns, field};
+use super::node_names::node_id;
 use super::output::{Column, Format};
+use super::promotion::PendingPromotion;
 use super::{
     Connection, Context, Exit, Failure, amount, clock, output, recover, release, upgrade, verify,
-    vitals,
+    vitals, wait,
 };
 
 /// The field that `status` adds to a node whose `/health` has problems.
@@ -101,6 +105,9 @@ enum Verb {
         /// Remove this member in the same membership change, replacing it with the promoted node
         #[arg(long, value_name = "NODE")]
         replaces: Option<String>,
+        /// Wait this long, such as 10m, for the node to join, catch up and become a voter, also across a leader change
+        #[arg(long, value_name = "TIME", value_parser = seconds_within(0..=wait::SECS_MAX))]
+        wait: Option<u64>,
         #[command(flatten)]
         expected: Expected,
     },
@@ -215,7 +222,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Add { peer_address, learner_only, expected } => {
             (requests::add_member(&NewMember { peer_address, learner_only }), expected)
         }
-        Verb::Promote { node, replaces, expected } => {
+        Verb::Promote { node, replaces, wait: Some(secs), expected } => {
+            let promotion = PendingPromotion {
+                node: &node,
+                replaces: replaces.as_deref(),
+                expect: expected.expect,
+            };
+            let changed = promotion.complete(&context, Duration::from_secs(secs)).await?;
+            return context.print_record(CHANGED, &json!(changed));
+        }
+        Verb::Promote { node, replaces, wait: None, expected } => {
             let node = node_id(&context, &node).await?;
             let replaces = match replaces {
                 Some(old) => Some(node_id(&context, &old).await?),
@@ -236,32 +252,6 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
     };
     context.show(request.if_match(expected.expect), CHANGED).await
-}
-
-/// Resolves a node name or ID to the ID.
-async fn node_id(context: &Context, name: &str) -> Result<String, Failure> {
-    if name.len() == 16 && name.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return Ok(name.to_ascii_lowercase());
-    }
-    let cluster = context.client.send(requests::get_cluster()).await?.into_json();
-    let ids: Vec<String> = (field!(ClusterView: nodes).items(&cluster).iter())
-        .filter(|node| field!(NodeView: name).decode(node).as_deref() == Some(name))
-        .filter_map(|node| field!(NodeView: node_id).decode(node))
-        .collect();
-    match ids.as_slice() {
-        [id] => Ok(id.clone()),
-        [] => Err(Failure::new(
-            Exit::NotFound,
-            format!("no member is named {name:?}; see `peat-gateway cluster status`"),
-        )),
-        several => Err(Failure::new(
-            Exit::Refused,
-            format!(
-                "several members are named {name:?}; specify one by ID: {}",
-                several.join(", ")
-            ),
-        )),
-    }
 }
 
 /// Prints the status. It is needed most during an upgrade, so it decodes single fields and not the whole response,
@@ -394,8 +384,6 @@ fn alarms(nodes: &[Value]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

@@ -1,9 +1,8 @@
 //! The part of `document erase` and `document status` that reports on the sinks.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use peat_gateway_api_types::{DocumentStatus, SinkErasure};
-use peat_gateway_client::requests;
 use serde_json::Value;
 
 use super::fields::{columns, field};
@@ -11,8 +10,7 @@ use super::output::Column;
 use super::{Context, Failure};
 
 /// How long `erase` waits for sinks that are on their way to the deletion.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 const SINK_COLUMNS: &[Column] = columns! { SinkErasure:
     ("SINK", name),
@@ -20,22 +18,9 @@ const SINK_COLUMNS: &[Column] = columns! { SinkErasure:
     ("EXPLANATION", explanation),
 };
 
-/// Returns the status once no sink is pending, or after the timeout.
-pub(super) async fn wait_for_sinks(
-    context: &Context,
-    org: &str,
-    app: &str,
-    document: &str,
-    mut status: DocumentStatus,
-) -> Result<DocumentStatus, Failure> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while status.sinks.iter().flatten().any(|sink| sink.state == "pending")
-        && Instant::now() < deadline
-    {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        status = context.client.call(requests::get_document_status(org, app, document)).await?;
-    }
-    Ok(status)
+/// Returns whether a sink is still on its way to the deletion.
+pub(super) fn has_pending_sink(status: &DocumentStatus) -> bool {
+    status.sinks.iter().flatten().any(|sink| sink.state == "pending")
 }
 
 /// Prints the sinks below a status. JSON output already has them.
