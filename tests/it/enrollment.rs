@@ -7,11 +7,11 @@ use std::time::Duration;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::membership::run_page_in;
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
 use crate::support::device::Device;
 use crate::support::random::seeded_rng;
+use crate::support::runbook::run_page_in;
 use crate::support::{self, cli, wait_for};
 
 /// Number of devices that try each token concurrently.

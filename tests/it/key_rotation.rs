@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::membership::run_page_in;
 use crate::support::api::Api;
 use crate::support::cli::{self, CommandOutput};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster, KEK, command};
 use crate::support::key_servers;
+use crate::support::runbook::run_page_in;
 use crate::support::{self, wait_for};
 
 const TIMEOUT: Duration = Duration::from_secs(90);

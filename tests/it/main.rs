@@ -53,6 +53,7 @@ mod join;
 mod key_providers;
 mod key_rotation;
 mod links;
+mod manual;
 mod membership;
 mod memory;
 mod memory_limit;

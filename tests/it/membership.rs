@@ -1,7 +1,5 @@
 //! Growing, shrinking and repairing a cluster of real processes, and the pages that document it.
 
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use reqwest::Method;
@@ -10,7 +8,9 @@ use serde_json::{Value, json};
 use crate::support::cli;
 use crate::support::cluster::{Cluster, command};
 use crate::support::load::Load;
-use crate::support::{self, wait_for};
+use crate::support::response_dropper::ResponseDropper;
+use crate::support::runbook::run_page_in;
+use crate::support::{self, ports, wait_for};
 
 /// Timeout for a membership change, sized for a busy machine.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -170,76 +170,56 @@ fn page_on_adding_replacing_and_removing_nodes_runs_as_written() {
     run_page("members.md");
 }
 
-/// Runs the commands in a page's console blocks in one shell, in a separate network namespace.
+/// Runs the commands in a page's console blocks with prompt promotions.
 fn run_page(page: &str) {
     let directory = tempfile::tempdir().expect("a directory");
     run_page_in(page, directory.path(), &[("PEAT_PROMOTE_AFTER_MS", "1000")]);
 }
 
-/// Runs a page's commands with these environment variables, in a directory that contains the page's
-/// prerequisites.
-pub fn run_page_in(page: &str, directory: &Path, environment: &[(&str, &str)]) {
+/// A loop around `cluster promote` hung after a leader change, because the promotion whose response was lost had
+/// removed the member that every later attempt named.
+#[test]
+fn promote_waits_for_the_node_to_join_and_succeeds_after_a_lost_response() {
     let _exclusive = support::exclusive();
-    let path = support::root().join("docs/operations").join(page);
-    let text = std::fs::read_to_string(path).expect("the page");
-    let commands = commands_of(&text);
-    assert!(commands.lines().count() > 10, "too few commands were found in {page}:\n{commands}");
-    let script = format!(
-        "set -eu -o pipefail\nip link set lo up\ntrap 'kill $(jobs -p) 2>/dev/null || true; wait || true' EXIT\nset -x\n{commands}"
-    );
-    std::fs::write(directory.join("page.sh"), script).expect("the script");
-    let binary = Path::new(env!("CARGO_BIN_EXE_peat-gateway"));
-    let search = std::env::var("PATH").unwrap_or_default();
-    let search = format!("{}:{search}", binary.parent().expect("a directory").display());
-    let mut shell = Command::new("timeout");
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("PEAT_")) {
-        shell.env_remove(name);
-    }
-    let ended = shell
-        .args(["180", "unshare", "--net", "--mount", "--map-root-user", "bash", "page.sh"])
-        .current_dir(directory)
-        .env("PATH", search)
-        .envs([("XDG_CONFIG_HOME", directory), ("XDG_STATE_HOME", directory)])
-        .envs(environment.iter().copied())
-        .output()
-        .expect("timeout and unshare are installed");
-    let logs = || -> String {
-        let files = std::fs::read_dir(directory).expect("readable").flatten();
-        let logs = files.filter(|file| file.path().extension().is_some_and(|end| end == "log"));
-        logs.map(|file| {
-            let text = std::fs::read_to_string(file.path()).unwrap_or_default();
-            let lines: Vec<_> = text.lines().rev().take(15).collect();
-            let last: Vec<_> = lines.into_iter().rev().collect();
-            format!("--- {} ---\n{}\n", file.path().display(), last.join("\n"))
-        })
-        .collect()
-    };
-    assert!(
-        ended.status.success(),
-        "{page} exited with {}:\n{}\n{}\n{}",
-        ended.status,
-        String::from_utf8_lossy(&ended.stdout),
-        String::from_utf8_lossy(&ended.stderr),
-        logs()
-    );
-}
+    support::runtime().block_on(async {
+        let mut cluster = Cluster::prepare(4);
+        cluster.relax_timeouts();
+        let peers = Vec::from_iter(cluster.nodes.iter().take(3).map(|node| node.peer_address()));
+        cluster.set("PEAT_INITIAL_PEERS", &peers.join(","));
+        cluster.nodes.iter_mut().take(3).for_each(|node| node.start());
+        wait_voters(&cluster.api(0), 3).await;
+        let port = ports::free();
+        let proxy = ResponseDropper::start(port, cluster.nodes[0].http_port, b"/promote").await;
+        let promote = move |options: &'static str| {
+            tokio::task::spawn_blocking(move || {
+                let line =
+                    format!("cluster promote node-4 --url http://127.0.0.1:{port} {options}");
+                cli::run(&Vec::from_iter(line.split(' ')))
+            })
+        };
+        let absent = promote("--wait 0").await.unwrap().failed(1);
+        assert!(absent.contains("timed out") && absent.contains("node-4"), "{absent}");
 
-/// Returns the lines that start with `$ ` or `> ` in all console blocks, without that prefix.
-fn commands_of(page: &str) -> String {
-    let mut inside = false;
-    let mut commands = String::new();
-    for line in page.lines() {
-        match line {
-            "```console" => inside = true,
-            "```" => inside = false,
-            _ if inside => {
-                let command = line.strip_prefix("$ ").or_else(|| line.strip_prefix("> "));
-                commands.extend(command.into_iter().flat_map(|command| [command, "\n"]));
-            }
-            _ => {}
-        }
-    }
-    commands
+        let waiting = promote("--replaces nobody --wait 1m");
+        let new = &mut cluster.nodes[3];
+        new.unset("PEAT_INITIAL_PEERS");
+        new.set("PEAT_JOIN", &peers[0]);
+        new.set("PEAT_JOIN_LEARNER_ONLY", "true");
+        new.start();
+        assert!(waiting.await.unwrap().failed(3).contains("nobody"));
+
+        // Once the learner has caught up, the first attempt takes effect.
+        cluster.wait_equal().await;
+        proxy.arm();
+        let promoted = promote("--replaces node-3 --wait 1m -o json").await.unwrap().json();
+        assert_eq!(proxy.dropped(), 1);
+        let status = wait_voters(&cluster.api(0), 3).await;
+        assert_eq!(status["removed"][0]["name"], "node-3");
+        let mut nodes = status["nodes"].as_array().unwrap().iter();
+        assert!(
+            nodes.any(|node| node["node_id"] == promoted["node_id"] && node["name"] == "node-4")
+        );
+    });
 }
 
 #[test]

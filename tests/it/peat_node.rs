@@ -15,9 +15,9 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::content::replay;
-use crate::membership::run_page_in;
 use crate::support::cli::{self, CommandOutput, text};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster};
+use crate::support::runbook::run_page_in;
 use crate::support::{self, NOT_INSTALLED, deliveries, wait_for};
 
 const TIMEOUT: Duration = Duration::from_secs(60);

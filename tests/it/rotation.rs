@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::membership::run_page_in;
 use crate::support::api::Api;
 use crate::support::certificates::{self, CA, CERT, TestCa};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster};
+use crate::support::runbook::run_page_in;
 use crate::support::steady::SteadyLoad;
 use crate::support::{self, wait_for};
 

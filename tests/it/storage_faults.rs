@@ -416,5 +416,5 @@ fn client(cluster: &Cluster, arguments: &[&str]) -> String {
 #[test]
 fn page_on_disks_runs_as_written() {
     let directory = tempfile::tempdir().expect("a directory");
-    crate::membership::run_page_in("alarms.md", directory.path(), &[]);
+    support::runbook::run_page_in("alarms.md", directory.path(), &[]);
 }

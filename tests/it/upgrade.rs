@@ -13,11 +13,11 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::compat;
-use crate::membership::run_page_in;
 use crate::support::cli;
 use crate::support::cluster::{BINARY, Cluster};
 use crate::support::load::Load;
 use crate::support::random::seeded_rng;
+use crate::support::runbook::run_page_in;
 use crate::support::{self, previous, wait_for};
 
 /// Number of concurrent writers while nodes are upgraded.

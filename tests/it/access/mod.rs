@@ -49,5 +49,5 @@ fn text(value: &Value) -> String {
 
 #[test]
 fn page_on_access_runs_as_written() {
-    crate::membership::run_page_in("access.md", tempfile::tempdir().unwrap().path(), &[]);
+    crate::support::runbook::run_page_in("access.md", tempfile::tempdir().unwrap().path(), &[]);
 }

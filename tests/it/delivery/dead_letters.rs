@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::membership::run_page_in;
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
 use crate::support::deliveries::{check_sink, create_file_and_webhook, text};
 use crate::support::device_fleet::DeviceFleet;
+use crate::support::runbook::run_page_in;
 use crate::support::webhook::Receiver;
 use crate::support::{self, cli, wait_for};
 

@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use crate::import::store::{self, OldStore};
-use crate::membership::run_page_in;
 use crate::support::api::{Api, ApiResponse};
 use crate::support::cli;
 use crate::support::cluster::command;
+use crate::support::runbook::run_page_in;
 
 const FIELD: &str = "/orgs/acme/formations/field";
 

@@ -1,6 +1,6 @@
 //! Runs the commands in a page of the manual verbatim.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -22,19 +22,80 @@ pub fn blocks_in(page: &str, language: &str) -> Vec<String> {
     let page = std::fs::read_to_string(path).expect("the page");
     let mut blocks = Vec::new();
     let mut open: Option<String> = None;
+    let mut expected_status = None;
     for line in page.lines() {
         match &mut open {
-            Some(_) if line == "```" => blocks.extend(open.take()),
+            Some(block) if line == "```" => {
+                blocks.push(expecting(expected_status.take(), block));
+                open = None;
+            }
             Some(block) => {
                 block.push_str(line);
                 block.push('\n');
             }
             None if line.strip_prefix("```") == Some(language) => open = Some(String::new()),
-            None => {}
+            None => {
+                let directive = line.strip_prefix("<!-- test block: exits ");
+                expected_status = directive.and_then(|rest| rest.strip_suffix(" -->"));
+            }
         }
     }
     assert!(open.is_none(), "a code block is not closed");
     blocks
+}
+
+/// Returns commands that succeed only if `block` exits with this status.
+fn expecting(status: Option<&str>, block: &str) -> String {
+    match status {
+        Some(status) => format!("status=0\n({block}) || status=$?\ntest $status = {status}\n"),
+        None => block.to_owned(),
+    }
+}
+
+/// Runs a page's commands and its hidden scaffolding in one shell, in a separate network namespace. `directory`
+/// contains the page's prerequisites.
+pub fn run_page_in(page: &str, directory: &Path, environment: &[(&str, &str)]) {
+    let _exclusive = super::exclusive();
+    let mut extract = Command::new(root().join("tests/guides/script"));
+    extract.arg(root().join("docs/operations").join(page));
+    let script = finish(extract);
+    assert_eq!(script.code, 0, "{script:?}");
+    let script = format!("ip link set lo up\n{}", script.stdout);
+    std::fs::write(directory.join("page.sh"), script).expect("the script");
+    let binary = Path::new(env!("CARGO_BIN_EXE_peat-gateway"));
+    let search = std::env::var("PATH").unwrap_or_default();
+    let search = format!("{}:{search}", binary.parent().expect("a directory").display());
+    let mut shell = Command::new("timeout");
+    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("PEAT_")) {
+        shell.env_remove(name);
+    }
+    let ended = shell
+        .args(["180", "unshare", "--net", "--mount", "--map-root-user", "bash", "page.sh"])
+        .current_dir(directory)
+        .env("PATH", search)
+        .envs([("XDG_CONFIG_HOME", directory), ("XDG_STATE_HOME", directory)])
+        .envs(environment.iter().copied())
+        .output()
+        .expect("timeout and unshare are installed");
+    let logs = || -> String {
+        let files = std::fs::read_dir(directory).expect("readable").flatten();
+        let logs = files.filter(|file| file.path().extension().is_some_and(|end| end == "log"));
+        logs.map(|file| {
+            let text = std::fs::read_to_string(file.path()).unwrap_or_default();
+            let lines: Vec<_> = text.lines().rev().take(15).collect();
+            let last: Vec<_> = lines.into_iter().rev().collect();
+            format!("--- {} ---\n{}\n", file.path().display(), last.join("\n"))
+        })
+        .collect()
+    };
+    assert!(
+        ended.status.success(),
+        "{page} exited with {}:\n{}\n{}\n{}",
+        ended.status,
+        String::from_utf8_lossy(&ended.stdout),
+        String::from_utf8_lossy(&ended.stderr),
+        logs()
+    );
 }
 
 /// An operator's shell: a working directory, the binary on `PATH`, and the cluster's URL, token and key.
