@@ -116,6 +116,7 @@ test('sink, rule and log pages are accessible and fit the viewport', async ({ us
     audit: '/orgs/acme/audit?action=create_formation&open=2',
     refused: '/orgs/acme/audit/refused-devices',
     sink,
+    'dead-letters': `${sink}/dead-letters`,
     attempts: `${sink}/attempts`,
     settings: `${sink}/settings`,
     sinks: '/orgs/acme/sinks',

@@ -177,6 +177,7 @@ test("a sink shows its destination's response, and supports pause, discard, seek
   site,
 }) => {
   await user.enter(site, await site.refusingSink('brief'));
+  await user.click(user.link(/^Dead letters/));
   await user.click(user.row('unknown field').first().getByLabel('Details'));
   await user.sees('x-request-id: r-17');
   await user.sees('set-cookie: (not stored');

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { execFileSync } from 'node:child_process';
 import { preferences } from '$lib/preferences.svelte';
 import { pageOfPasted } from '$lib/shell/pasted';
+import { patchSummary } from '$lib/text/json';
 import { compareKey, derivedName, listHasKey, nameWarnings, withMarks } from '$lib/text/names';
 import { commandLine, shellWord } from '$lib/text/shell';
 import { clockTime, fromTimeInput, toTimeInput, zoneName } from '$lib/text/time';
@@ -19,8 +20,8 @@ test('a duration is abbreviated to at most two units', () => {
 });
 
 test.each([
-  ['local', '2026-07-01T12:00:00', 'UTC+2'],
-  ['utc', '2026-07-01T10:00:00', 'UTC'],
+  ['local', '2026-07-01 12:00:00', 'UTC+2'],
+  ['utc', '2026-07-01 10:00:00', 'UTC'],
 ])('times are displayed and entered in the %s zone', (zone, text, name) => {
   preferences.zone.value = zone;
   const at = Date.UTC(2026, 6, 1, 10);
@@ -35,6 +36,10 @@ test.each([
 ])('on 25 December 2026 in Berlin, %s is displayed as %s', (at, text) => {
   preferences.zone.value = 'local';
   expect(clockTime(Date.parse(at), Date.UTC(2026, 11, 25, 12))).toBe(text);
+});
+
+test('a patch that replaces a whole document is summarized by its fields', () => {
+  expect(patchSummary([{ action: 'put', path: [], value: { a: 1, b: 'x' } }])).toBe('a = 1, b = "x"');
 });
 
 test('look-alike names are flagged, and names in a single alphabet are not', () => {
@@ -75,6 +80,7 @@ test.each([
   ['/orgs/a/formations/b/certificates/status', '/_/orgs/a/formations/b/certificates/status'],
   ['/orgs/a/formations/b/presence', '/_/orgs/a/formations/b/devices'],
   ['/cluster/notifiers/pager', '/_/cluster/notifiers'],
+  ['/orgs/acme/sinks/01M/dead-letters/7', '/_/orgs/acme/sinks/01M/dead-letters?open=7'],
   ['orders:7781', undefined],
 ])('pasting %s leads to %s', (text, page) => {
   expect(pageOfPasted(text)).toBe(page);

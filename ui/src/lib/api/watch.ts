@@ -14,7 +14,7 @@ const POLL_INTERVAL_MS = 5000;
 const UI_CHECK_INTERVAL_MS = 5 * 60_000;
 /** Paths that are polled, because the stream doesn't report their changes. */
 const POLLED =
-  /^\/(health|problems|jobs|completeness|formations|flow\/history|cluster\/(health|vitals|backups|keys))$|\/(status|attempts|forwarding|ingress|crls|move|notifiers|presence|relays)$/;
+  /^\/(health|problems|jobs|completeness|formations|flow\/history|cluster\/(health|vitals|backups|keys))$|\/(status|attempts|forwarding|ingress|crls|move|notifiers|presence|relays|recent-events|devices|devices\/[^/]+)$/;
 
 let clusterId: string | undefined;
 let connected = false;

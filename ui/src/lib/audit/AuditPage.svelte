@@ -11,6 +11,7 @@
   import ActButton from '$lib/forms/ActButton.svelte';
   import type { Choice } from '$lib/forms/fields';
   import { destinationSummary } from '$lib/sinks/destination';
+  import { zoneName } from '$lib/text/time';
   import { amount, matches } from '$lib/text/units';
 
   let { org_id }: { org_id?: string } = $props();
@@ -80,10 +81,11 @@
 </div>
 {#if open}
   <div class="row filters">
-    <Filter name="from" label="From" time /><Filter name="until" label="Until" time /><Filter
-      name="target"
-      label="Target"
-    /><Filter name="request_id" label="Request ID" />
+    <Filter name="from" label="From ({zoneName()})" time /><Filter
+      name="until"
+      label="Until ({zoneName()})"
+      time
+    /><Filter name="target" label="Target" /><Filter name="request_id" label="Request ID" />
   </div>
 {/if}
 <AuditLog {org_id} {query} filters={Object.keys(query)} />

@@ -3,7 +3,7 @@
   import { onMount } from 'svelte';
   import { param, setParams } from '$lib/address';
   import Field from '$lib/forms/Field.svelte';
-  import type { Choice } from '$lib/forms/fields';
+  import { type Choice, timeError } from '$lib/forms/fields';
   import { fromTimeInput, toTimeInput } from '$lib/text/time';
 
   const TYPING_PAUSE_MS = 200;
@@ -13,32 +13,37 @@
     choices?: Choice[];
     time?: boolean;
     placeholder?: string;
-    /** Applies on Enter or on leaving the field, because half-typed text is invalid. */
+    /** Applies on Enter or on leaving the field, because half-typed text is invalid. A time always does. */
     onEnter?: boolean;
   }
   let { name, label, choices, time = false, placeholder, onEnter = false }: Props = $props();
   let typing = $state<string>();
+  let error = $state<string>();
+  const waits = $derived(onEnter || time);
   let timer: ReturnType<typeof setTimeout>;
   const stored = $derived(time && param(name) ? toTimeInput(Number(param(name))) : param(name));
 
   async function apply(text = typing) {
     if (text === undefined) return;
-    await setParams({ [name]: time && text ? fromTimeInput(text) : text, open: '' });
+    error = time ? timeError(text) : undefined;
+    if (error) return;
+    await setParams({ [name]: time ? fromTimeInput(text) || '' : text, open: '' });
     if (typing === text) typing = undefined;
   }
 
   function change(text = '') {
     typing = text;
     clearTimeout(timer);
-    if (!onEnter) timer = setTimeout(() => apply(text), choices ? 0 : TYPING_PAUSE_MS);
+    if (!waits) timer = setTimeout(() => apply(text), choices ? 0 : TYPING_PAUSE_MS);
   }
 
   onMount(() => () => clearTimeout(timer));
 </script>
 
-<div data-filter class={{ time, long: onEnter }} onchange={() => onEnter && apply()}>
+<div data-filter class={{ time, long: onEnter }} onchange={() => waits && apply()}>
   <Field
     field={{ name, label, choices, placeholder, kind: time ? 'time' : undefined }}
+    {error}
     bind:value={() => typing ?? stored, change}
   />
 </div>

@@ -17,6 +17,7 @@
     help: `${circle(12, 12, 9)}M9.5 9.5c0-3 5-3 5 0 0 2-2.5 2-2.5 4M12 17v.1`,
     person: `${circle(12, 8, 4)}M4 21c1-8 15-8 16 0`,
     search: `${circle(10, 10, 6)}M15 15l5 5`,
+    calendar: 'M4 6h16v14H4zM4 11h16M8 3v5M16 3v5',
     copy: 'M9 9h11v11H9zM5 15H4V4h11v1',
     check: 'm5 13 4 4L19 7',
     close: 'M6 6l12 12M18 6 6 18',

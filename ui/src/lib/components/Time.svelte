@@ -21,7 +21,7 @@
 </script>
 
 {#if at}
-  <time datetime={isoTime(at)} title="{toTimeInput(at).replace('T', ' ')} {zoneName(at)}" oncopy={copy}>
+  <time datetime={isoTime(at)} title="{toTimeInput(at)} {zoneName(at)}" oncopy={copy}>
     <span>{only === 'age' ? relativeTime(at, connection.now) : clockTime(at)}</span>
     {#if !only}<span class="quiet">({relativeTime(at, connection.now)})</span>{/if}
   </time>

@@ -1,10 +1,12 @@
 <!-- @component A formation's devices, each with its state and its path to the gateway. -->
 <script lang="ts">
-  import { param } from '$lib/address';
+  import { param, pickParams } from '$lib/address';
   import { read } from '$lib/api/cache';
   import { listQuery } from '$lib/api/listing';
-  import type { InFormation } from '$lib/api/routes';
+  import { type InFormation, urlOf } from '$lib/api/routes';
+  import { session } from '$lib/api/session.svelte';
   import Name from '$lib/components/Name.svelte';
+  import Notice from '$lib/components/Notice.svelte';
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
@@ -20,21 +22,36 @@
     readVia,
     unmute,
   } from '$lib/devices/presence';
+  import { coordinates, latestValues, readWithUnits, unitOnMap } from '$lib/devices/units';
   import ActButton from '$lib/forms/ActButton.svelte';
   import { inWords } from '$lib/text/names';
   import { TIME_UNITS, amount, exactQuantity } from '$lib/text/units';
 
+  /** Maximum number of a unit's values in its row. */
+  const ROW_VALUES_MAX = 2;
+
   interface Props {
     formation: InFormation;
-    /** Leaves out the search, and what is expected of each device. */
+    /** Leaves out the search, what is expected of each device, and its unit, whose lookup is an audited scan. */
     brief?: boolean;
   }
   let { formation, brief = false }: Props = $props();
-  const query = $derived(brief ? { limit: 15 } : { ...listQuery(), limit: 25 });
-  const source = $derived(
-    read('/orgs/{org_id}/formations/{app_id}/devices', formation, {
-      ...query,
-      sort: param('sort') || 'node_id',
+  const query = $derived({
+    ...(brief ? { limit: 15 } : { ...listQuery(), limit: 25 }),
+    sort: param('sort') || 'node_id',
+  });
+  const readDevices = (units?: true) =>
+    read('/orgs/{org_id}/formations/{app_id}/devices', formation, { ...query, units });
+  const { source, unitProblem } = $derived(
+    brief ? { source: readDevices(), unitProblem: undefined } : readWithUnits(formation, readDevices),
+  );
+  // The columns stay while a search loads or finds only devices without a unit.
+  let hadUnits = false;
+  const hasUnits = $derived((hadUnits ||= !!source.data?.some(({ unit }) => unit)));
+  const exportUrl = $derived(
+    urlOf('/orgs/{org_id}/formations/{app_id}/device-export', formation, {
+      ...pickParams('q', 'filter', 'sort'),
+      units: (session.may('document:read', formation) && !unitProblem) || undefined,
     }),
   );
   const sorts = { Device: 'node_id', State: 'state', 'Last contact': 'last_contact' };
@@ -54,16 +71,21 @@
   }
 </script>
 
+{#if unitProblem && source.data}
+  <Notice tone="warn">Failed to load callsigns and positions: {unitProblem.message}</Notice>
+{/if}
 <Table
   label="Devices"
   listing={brief ? undefined : { noun: 'device', sorts, shows }}
   {sorts}
   {source}
+  scrolls={hasUnits}
   key={({ endpoint_id }) => endpoint_id}
   columns={[
     'Device',
     'State',
     'Last contact',
+    ...(hasUnits ? ['Position', 'Latest values'] : []),
     'Relay',
     'Round trip',
     'Outstanding',
@@ -72,10 +94,15 @@
   numeric={['Round trip', 'Outstanding', 'Interval']}
   empty="No devices yet. A device is listed once it has connected, or has a certificate or a heartbeat."
 >
+  {#snippet controls()}<a class="button" href={exportUrl} download>Export CSV</a>{/snippet}
   {#snippet cells(device)}
+    {const unit = $derived(device.unit)}
     {const relay = $derived(relayOf(device))}
     {const isConnected = $derived(device.state === 'connected')}
-    <td><a href={devicePage(formation, device.endpoint_id)}><Name text={deviceName(device)} /></a></td>
+    <td class="name">
+      <a href={devicePage(formation, device.endpoint_id)}><Name text={deviceName(device)} /></a>
+      {#if unit?.callsign && unit.callsign !== device.node_id}<p><Name text={unit.callsign} /></p>{/if}
+    </td>
     <td>
       <State {...presenceState(device)} />
       {#if presenceReason(device)}<small title={device.explanation}>{presenceReason(device)}</small>{/if}
@@ -88,7 +115,25 @@
     <td>
       {#if isConnected}now{:else}<Time at={device.last_contact} only="age" />{/if}
     </td>
-    <td>
+    {#if hasUnits}
+      <td>
+        {#if unit?.position}
+          <a class="position" href={unitOnMap(formation, unit.doc_id)} title="Show on map">
+            {coordinates(unit.position, 4)}
+          </a>
+          <p class="quiet"><Time at={unit.last_modified} only="age" /></p>
+        {/if}
+      </td>
+      <td>
+        {#each unit ? latestValues(unit).slice(0, ROW_VALUES_MAX) : [] as [path, text] (path)}
+          <span class="value">
+            <span class="quiet"><Name text={path} /></span>
+            <Name {text} />
+          </span>
+        {/each}
+      </td>
+    {/if}
+    <td class={{ name: relay }}>
       {#if relay}<a href={devicePage(formation, relay.endpoint_id)}><Name text={deviceName(relay)} /></a>{/if}
     </td>
     <td>
@@ -104,3 +149,29 @@
     {/if}
   {/snippet}
 </Table>
+
+<style>
+  /* Stacked rows have room for these on the same line. */
+  p {
+    @container (width < 720px) {
+      display: inline;
+      margin-left: 4px;
+    }
+  }
+  .name {
+    min-width: 13ch;
+  }
+  .position,
+  .value {
+    white-space: nowrap;
+    font-variant-numeric: tabular-nums;
+  }
+  .value {
+    display: inline-block;
+    overflow: hidden;
+    max-width: 22ch;
+    margin-right: 8px;
+    text-overflow: ellipsis;
+    vertical-align: bottom;
+  }
+</style>

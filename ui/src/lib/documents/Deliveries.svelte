@@ -40,7 +40,11 @@
         .data?.[0],
     )}
     <td>
-      <a href={to`/orgs/${org_id}/sinks/${sink.sink_id}?document_id=${document_id}`}>
+      <a
+        href={delivery?.state === 'dead_lettered'
+          ? to`/orgs/${org_id}/sinks/${sink.sink_id}/dead-letters?document_id=${document_id}`
+          : to`/orgs/${org_id}/sinks/${sink.sink_id}`}
+      >
         <Name text={sinkName(sink)} />
       </a>
     </td>

@@ -12,6 +12,7 @@
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
   import KeepVersionsHint from '$lib/documents/KeepVersionsHint.svelte';
+  import VersionExports from '$lib/documents/VersionExports.svelte';
   import type { DocumentRef } from '$lib/documents/acts';
   import { cellText } from '$lib/documents/columns';
   import { prettyJson } from '$lib/text/json';
@@ -37,7 +38,13 @@
     urlOf(page.url.pathname, {}, { ...Object.fromEntries(page.url.searchParams), at });
 </script>
 
-<div class="row filters"><Filter name="at" label="As of ({zoneName()})" time /></div>
+<div class="row filters">
+  <Filter name="at" label="As of ({zoneName()})" time />
+  <span class="grow wide-only"></span>
+  {#if source.data?.length}
+    <VersionExports {document} label="Export" hasPositions={source.data.some(({ position }) => position)} />
+  {/if}
+</div>
 {#if at}
   {const past = $derived(
     read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}', document, { at }),

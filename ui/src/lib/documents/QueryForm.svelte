@@ -4,7 +4,7 @@
   import { read } from '$lib/api/cache';
   import type { InFormation } from '$lib/api/routes';
   import Field from '$lib/forms/Field.svelte';
-  import type { FieldSpec, Values } from '$lib/forms/fields';
+  import { type FieldSpec, type Values, timeError } from '$lib/forms/fields';
   import { fromTimeInput, toTimeInput, zoneName } from '$lib/text/time';
 
   let { formation, columns, onrepeat }: { formation: InFormation; columns: string[]; onrepeat: () => void } =
@@ -15,6 +15,7 @@
     at: at ? toTimeInput(at) : '',
   });
   let edits = $state<Values>({});
+  let atError = $state<string>();
   const collections = $derived(
     read('/orgs/{org_id}/formations/{app_id}/collections', formation).data?.collections.map(
       ({ collection }) => collection,
@@ -25,7 +26,7 @@
       name: 'filter',
       label: 'Filter',
       placeholder: 'battery < 20 and status = "active"',
-      hint: 'Compare dotted paths, @key, @id, @modified or @sender with =, !=, <, <=, >, >=, co (contains), sw (starts with), ew (ends with) or pr (is present). Combine with and, or and not (…). Put text in double quotes.',
+      hint: `Compare dotted paths, @key, @id, @modified or @sender with =, !=, <, <=, >, >=, co (contains), sw (starts with), ew (ends with) or pr (is present). Combine with and, or and not (…). Put text and times in double quotes. A time such as "2026-03-01 14:30" is in ${zoneName()}.`,
     },
     { name: 'q', label: 'Text', placeholder: 'words in keys or values', half: true },
     {
@@ -46,11 +47,13 @@
 
   async function submit(event: SubmitEvent) {
     event.preventDefault();
+    atError = timeError(edits.at);
+    if (atError) return;
     const changed = Object.entries(edits).filter(([name, text]) => text.trim() !== applied[name]);
     if (changed.length)
       await setParams(
         Object.fromEntries(
-          changed.map(([name, text]) => [name, name === 'at' && text ? fromTimeInput(text) : text.trim()]),
+          changed.map(([name, text]) => [name, name === 'at' ? fromTimeInput(text) || '' : text.trim()]),
         ),
       );
     else onrepeat();
@@ -62,6 +65,7 @@
   {#each fields as field (field.name)}
     <Field
       {field}
+      error={field.name === 'at' ? atError : undefined}
       bind:value={() => edits[field.name] ?? applied[field.name], (text) => (edits[field.name] = text ?? '')}
     />
   {/each}

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import TimeInput from '$lib/forms/TimeInput.svelte';
   import { type FieldSpec, durationInWords } from '$lib/forms/fields';
 
   let { field, value = $bindable(), error }: { field: FieldSpec; value?: string; error?: string } = $props();
@@ -42,7 +43,7 @@
     {:else if field.kind === 'lines'}
       <textarea {...typing} rows="4" bind:value></textarea>
     {:else if field.kind === 'time'}
-      <input {...shared} type="datetime-local" step="1" bind:value />
+      <TimeInput {...typing} bind:value />
     {:else}
       <input {...typing} type={field.secret ? 'password' : 'text'} bind:value />
     {/if}

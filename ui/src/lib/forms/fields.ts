@@ -26,6 +26,13 @@ export interface FieldSpec {
   half?: boolean;
 }
 
+const EXPECTED_TIME = 'a time such as 2026-03-01 14:30';
+
+/** Returns what is wrong with the text of a time field, if anything. */
+export function timeError(text = ''): string | undefined {
+  return text.trim() && Number.isNaN(fromTimeInput(text)) ? `Enter ${EXPECTED_TIME}.` : undefined;
+}
+
 export const REASON: FieldSpec = { name: 'reason', label: 'Reason', hint: 'Recorded in the audit log.' };
 
 /** Returns the CLI option for the `REASON` field. */
@@ -100,7 +107,7 @@ export class Entered {
   }
 
   time(name: string) {
-    return this.#number(name, 'a date and time', fromTimeInput);
+    return this.#number(name, EXPECTED_TIME, fromTimeInput);
   }
 
   json(name: string) {

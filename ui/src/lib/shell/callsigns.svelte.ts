@@ -1,9 +1,10 @@
 import { readOnce } from '$lib/api/client';
 import { Problem } from '$lib/api/problem';
-import { type InFormation, urlOf } from '$lib/api/routes';
+import type { InFormation } from '$lib/api/routes';
+import { deviceName, devicePage } from '$lib/devices/presence';
+import { unitOnMap } from '$lib/devices/units';
 import { documentPage } from '$lib/documents/address';
 import { cellText, valueAt } from '$lib/documents/columns';
-import { formationPage } from '$lib/formations/acts';
 import type { Hit } from '$lib/shell/pages';
 import { withMarks } from '$lib/text/names';
 
@@ -13,7 +14,7 @@ export const CALLSIGN_CHARACTERS_MAX = 24;
 /** How long typing must pause before a callsign is looked up. */
 const TYPING_PAUSE_MS = 500;
 
-/** Finds documents by their `callsign`. Each lookup is an audited scan, so it runs once, and one at a time. */
+/** Finds devices and documents by callsign. Each lookup is an audited scan, so it runs once, and one at a time. */
 export class CallsignSearch {
   result = $state.raw<{ text: string; hits: Hit[]; problem?: Problem }>();
   #running = Promise.resolve();
@@ -32,21 +33,37 @@ export class CallsignSearch {
 
   async #run(formation: InFormation, text: string) {
     try {
-      const { documents } = await readOnce('/orgs/{org_id}/formations/{app_id}/query', formation, {
-        filter: `callsign co ${JSON.stringify(text)}`,
-        fields: 'callsign',
-        limit: CALLSIGNS_MAX,
-      });
-      const hits = documents.map(({ doc_id, content, position }) => ({
-        name: cellText(valueAt(content, 'callsign')),
-        note: `callsign of ${withMarks(doc_id)}${position ? ', on the map' : ''}`,
-        href: position
-          ? urlOf(`${formationPage(formation)}/map`, {}, { unit: doc_id })
-          : documentPage(formation, doc_id),
-      }));
-      this.result = { text, hits };
+      const hits = await Promise.all([findDevices(formation, text), findDocuments(formation, text)]);
+      this.result = { text, hits: hits.flat() };
     } catch (error) {
       this.result = { text, hits: [], problem: Problem.from(error) };
     }
   }
+}
+
+async function findDevices(formation: InFormation, text: string): Promise<Hit[]> {
+  const devices = await readOnce('/orgs/{org_id}/formations/{app_id}/devices', formation, {
+    q: text,
+    units: true,
+  });
+  // The palette already lists those whose own name matches.
+  const matching = devices.filter(({ unit }) => unit?.callsign?.toLowerCase().includes(text.toLowerCase()));
+  return matching.slice(0, CALLSIGNS_MAX).map((device) => ({
+    name: device.unit?.callsign ?? '',
+    note: `device ${withMarks(deviceName(device))}`,
+    href: devicePage(formation, device.endpoint_id),
+  }));
+}
+
+async function findDocuments(formation: InFormation, text: string): Promise<Hit[]> {
+  const { documents } = await readOnce('/orgs/{org_id}/formations/{app_id}/query', formation, {
+    filter: `callsign co ${JSON.stringify(text)}`,
+    fields: 'callsign',
+    limit: CALLSIGNS_MAX,
+  });
+  return documents.map(({ doc_id, content, position }) => ({
+    name: cellText(valueAt(content, 'callsign')),
+    note: `callsign of ${withMarks(doc_id)}${position ? ', on the map' : ''}`,
+    href: position ? unitOnMap(formation, doc_id) : documentPage(formation, doc_id),
+  }));
 }

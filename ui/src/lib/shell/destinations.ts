@@ -69,6 +69,7 @@ const TITLES: Record<string, string> = {
   check: 'Check access',
   api: 'API reference',
   'refused-devices': 'Rejected devices',
+  'dead-letters': 'Dead letters',
 };
 
 function titleOf(segment: string): string {

@@ -8,8 +8,8 @@ export function pageOfPath(path: string, formation?: string | null): string {
         /^(\/orgs\/[^/]+)\/tokens\/([^/]+)$/,
         formation ? `$1/formations/${formation}/tokens?open=$2` : '$1',
       )
-      .replace(/^(\/orgs\/[^/]+\/sinks\/[^/]+)\/dead-letters\/(\d+)$/, '$1?open=$2')
-      .replace(/^(\/orgs\/[^/]+\/sinks\/[^/]+)\/(status|cursor|dead-letters)$/, '$1')
+      .replace(/^(\/orgs\/[^/]+\/sinks\/[^/]+)\/dead-letters\/(\d+)$/, '$1/dead-letters?open=$2')
+      .replace(/^(\/orgs\/[^/]+\/sinks\/[^/]+)\/(status|cursor|recent-events)$/, '$1')
       .replace(/^(\/orgs\/[^/]+\/formations\/[^/]+)\/(?:peers|links)$/, '$1')
       .replace(/^(\/orgs\/[^/]+\/formations\/[^/]+)\/(?:presence|relays)$/, '$1/devices')
       .replace(/^(\/orgs\/[^/]+\/formations\/[^/]+\/documents\/[^/]+)\/versions$/, '$1?tab=versions')

@@ -37,7 +37,13 @@ export function prettyJson(value: unknown): string {
 /** Summarizes an event's changes to its document in one line. */
 export function patchSummary(patches: unknown): string {
   if (!Array.isArray(patches)) return '';
-  return patches
+  // A patch that replaces the whole document reads better as one for each field.
+  const byField = patches.flatMap((patch) =>
+    patch.action === 'put' && !patch.path?.length && patch.value?.constructor === Object
+      ? Object.entries(patch.value).map(([name, value]) => ({ action: 'put', path: [name], value }))
+      : patch,
+  );
+  return byField
     .slice(0, 8)
     .map(({ action, path = [], value }) =>
       action === 'put' ? `${path.join('.')} = ${JSON.stringify(value)}` : `${action} ${path.join('.')}`,

@@ -7,6 +7,8 @@ import { duration } from '$lib/text/units';
 const DAY = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', timeZone: 'UTC' });
 const DAY_AND_YEAR = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeZone: 'UTC' });
 
+const ENTERED_TIME = /^(\d{4}-\d\d-\d\d)(?:[ T]+(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?) *(Z|UTC|[+-]\d\d:\d\d)?)?$/;
+
 const inUtc = () => preferences.zone.value === 'utc';
 export const offsetMinutes = (at: number) => (inUtc() ? 0 : -new Date(at).getTimezoneOffset());
 
@@ -22,18 +24,31 @@ export function isoTime(at: number): string {
   return new Date(at).toJSON() ?? String(at);
 }
 
-/** Returns the value of a `datetime-local` input. */
+/** Returns a time as it is entered, such as `2026-03-01 14:30:00`. */
 export function toTimeInput(at: number): string {
-  return isoTime(at + offsetMinutes(at) * 60_000).slice(0, 19);
+  return isoTime(at + offsetMinutes(at) * 60_000)
+    .slice(0, 19)
+    .replace('T', ' ');
 }
 
-export function fromTimeInput(text: string): number {
-  return Date.parse(inUtc() ? `${text}Z` : text);
+/**
+ * Parses a date, a date with a 24-hour time, or a time of today. Without an offset, it is in the display time zone.
+ * Returns NaN for anything else.
+ */
+export function fromTimeInput(text: string, now = Date.now()): number {
+  const trimmed = text.trim().toUpperCase().replaceAll('/', '-');
+  const dated = /^\d\d?:/.test(trimmed) ? `${toTimeInput(now).slice(0, 10)} ${trimmed}` : trimmed;
+  const parts = ENTERED_TIME.exec(dated);
+  if (!parts) return NaN;
+  const [, day, clock = '00:00', zone = inUtc() ? 'Z' : ''] = parts;
+  // `Date` would turn February 30 into a day in March.
+  if (!isoTime(Date.parse(day)).startsWith(day)) return NaN;
+  return Date.parse(`${day}T${clock.replace(/^\d:/, '0$&')}${zone.replace('UTC', 'Z')}`);
 }
 
 /** Returns the time of day, plus the date if it isn't today, and the year if it isn't the current year. */
 export function clockTime(at: number, now = Date.now()): string {
-  const [day, time] = toTimeInput(at).split('T');
+  const [day, time] = toTimeInput(at).split(' ');
   if (!/^\d{4}-/.test(day)) return isoTime(at);
   const today = toTimeInput(now);
   if (today.startsWith(day)) return time;

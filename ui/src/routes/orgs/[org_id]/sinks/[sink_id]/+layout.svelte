@@ -106,7 +106,8 @@
     <Tabs
       label="Sink"
       tabs={[
-        [`Dead letters ${status?.dead_letters ? amount(status.dead_letters) : ''}`, base],
+        ['Delivered', base, 'document:read'],
+        [`Dead letters ${status?.dead_letters ? amount(status.dead_letters) : ''}`, `${base}/dead-letters`],
         ['Attempts', `${base}/attempts`],
         ...(isReadable(sink) ? [['Verification', `${base}/verify`] satisfies [string, string]] : []),
         ['Skipped', `${base}/skipped`],

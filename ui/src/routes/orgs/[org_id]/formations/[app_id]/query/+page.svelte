@@ -1,5 +1,6 @@
 <script lang="ts">
   import { numberParam, param, pickParams } from '$lib/address';
+  import { read } from '$lib/api/cache';
   import { urlOf } from '$lib/api/routes';
   import Filter from '$lib/components/Filter.svelte';
   import Name from '$lib/components/Name.svelte';
@@ -16,12 +17,24 @@
 
   const FORMATS = { csv: 'CSV', ndjson: 'NDJSON', geojson: 'GeoJSON' };
   const OWN_COLUMNS = { Document: '@key', Changed: '@modified' };
+  /** Devices publish their certificates as documents. Those would head a query without conditions, and its export. */
+  const CERTIFICATES = 'certificates';
 
   let { params } = $props();
+  const isDefault = $derived(
+    !Object.values(pickParams('collection', 'prefix', 'filter', 'q', 'bbox')).some(Boolean),
+  );
   const conditions = $derived({
     ...pickParams('collection', 'prefix', 'filter', 'q', 'bbox', 'fields'),
+    ...(isDefault && { filter: `@collection != "${CERTIFICATES}"` }),
     at: numberParam('at'),
   });
+  const omitsCertificates = $derived(
+    isDefault &&
+      read('/orgs/{org_id}/formations/{app_id}/collections', params).data?.collections.some(
+        ({ collection }) => collection === CERTIFICATES,
+      ),
+  );
   const query = $derived({ ...conditions, sort: param('sort') });
   const source = $derived(readMatches(params, query));
   const rows = $derived(source.data);
@@ -121,6 +134,11 @@
     {/snippet}
   </Table>
 {/key}
+{#if omitsCertificates}
+  <small>
+    Devices' certificates are left out. <a href="?collection={CERTIFICATES}">List them</a>
+  </small>
+{/if}
 
 <style>
   p {

@@ -14,6 +14,7 @@
   import Time from '$lib/components/Time.svelte';
   import Contacts from '$lib/devices/Contacts.svelte';
   import Keys from '$lib/devices/Keys.svelte';
+  import UnitPanel from '$lib/devices/UnitPanel.svelte';
   import { certificatePage, certificateState } from '$lib/devices/certificates';
   import {
     deviceName,
@@ -25,18 +26,24 @@
     toggleRetired,
     unmute,
   } from '$lib/devices/presence';
+  import { readWithUnits } from '$lib/devices/units';
   import { documentPage } from '$lib/documents/address';
   import { readMatches } from '$lib/documents/matches';
   import { formationName, formationPage } from '$lib/formations/acts';
   import { dismissOutstanding, qualityOf } from '$lib/formations/links';
   import ActButton from '$lib/forms/ActButton.svelte';
-  import { shortId } from '$lib/text/names';
+  import { shortId, withMarks } from '$lib/text/names';
   import { TIME_UNITS, amount, byteSize, counted, exactQuantity } from '$lib/text/units';
 
   const DOCUMENTS_PER_PAGE = 20;
 
   let { params } = $props();
-  const source = $derived(read('/orgs/{org_id}/formations/{app_id}/devices/{device}', params));
+  const { source, unitProblem } = $derived(
+    readWithUnits(params, (units) =>
+      read('/orgs/{org_id}/formations/{app_id}/devices/{device}', params, { units }),
+    ),
+  );
+  const callsign = $derived(source.data?.unit?.callsign);
   const readsDocuments = $derived(session.may('document:read', params));
   // A node ID may also be derived from the shared key, without a certificate.
   const isCertified = $derived(source.data?.keys?.at(-1)?.certificate !== 'none');
@@ -50,7 +57,7 @@
 
 <Heading
   title={source.data ? deviceName(source.data) : params.device.replace(/^[0-9a-f]{64}$/, shortId)}
-  about="Device in {formationName(params)}"
+  about="{callsign ? `${withMarks(callsign)}, a device` : 'Device'} in {formationName(params)}"
 >
   {#if source.data}
     <ActButton act={expectDevice(params, source.data)} />
@@ -125,6 +132,11 @@
         {/if}
       </dl>
     </div>
+    {#if device.unit}
+      <UnitPanel formation={params} unit={device.unit} />
+    {:else if unitProblem}
+      <Notice tone="warn">Failed to load its callsign and position: {unitProblem.message}</Notice>
+    {/if}
     {#if keys.length > 1}
       <Part title="Keys" about="Each key has its own certificate and its own revocation.">
         <Keys formation={params} {device} />

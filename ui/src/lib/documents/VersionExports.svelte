@@ -1,0 +1,18 @@
+<!-- @component Downloads of all known versions of a document. With positions, those are a unit's track. -->
+<script lang="ts">
+  import { urlOf } from '$lib/api/routes';
+  import type { DocumentRef } from '$lib/documents/acts';
+
+  const ROUTE = '/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions/export';
+
+  let { document, label, hasPositions }: { document: DocumentRef; label: string; hasPositions: boolean } =
+    $props();
+  const formats = $derived(hasPositions ? ['CSV', 'GeoJSON'] : ['CSV']);
+</script>
+
+{#each formats as format (format)}
+  <a class="button" href={urlOf(ROUTE, document, { format: format.toLowerCase() })} download>
+    {label}
+    {format}
+  </a>
+{/each}
