@@ -61,11 +61,9 @@ fn a_sink_lists_exactly_the_events_that_it_delivered_with_its_redaction() {
         assert!(shown.contains("units:a") && shown.contains("owner"), "{shown}");
         assert!(!shown.contains("secret-pin") && !shown.contains("Mara"), "{shown}");
         assert_eq!(get_as(&api, "org-viewer", &path).await.status, 403);
-        let target = sink.replace("/orgs/acme/sinks", "sink/acme");
-        site.until(&format!("audit list --action read_document --target {target}"), |all| {
-            all[0].is_object()
-        })
-        .await;
+        let target = sink.replace("/orgs/acme/sinks/", "journal/acme: sink ");
+        site.until("audit list --action read_document", |all| all.to_string().contains(&target))
+            .await;
 
         // Neither a discarded dead letter nor an event that a seek has skipped was delivered.
         let discard = json!({"which": {"all": true}, "reason": "unwanted"});

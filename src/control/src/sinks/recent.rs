@@ -2,6 +2,7 @@
 
 use peat_gateway_api_types::RecentEvents;
 use peat_gateway_cdc::internal::{RecentError, recent_events};
+use peat_gateway_state::internal::AuditTarget;
 use peat_gateway_state::record::AuditAction;
 use peat_gateway_state::{Reader, query};
 
@@ -27,7 +28,8 @@ impl Sinks {
         let id = sink_id(sink)?;
         let snapshot = self.store.read(call).await?;
         let sink = existing_sink(&snapshot, &org, &id)?;
-        let target = format!("sink/{org}/{id}");
+        // With the sink as the target, every visit to its page would bury the changes in its audit log.
+        let target = AuditTarget::with_note(&format!("journal/{org}"), format!("sink {id}"));
         let action = AuditAction::ReadDocument;
         self.access_log.record(call, snapshot.reader(), Some(&org), action, target)?;
         // Only a hash needs a secret, so the other sinks don't depend on the key provider.
