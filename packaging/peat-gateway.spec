@@ -1,4 +1,4 @@
-# Packages the files that .ci/package has collected. .ci/lib/rpm defines `tree` and `gateway_version`.
+# Packages the files that .ci/package has collected. .ci/lib/rpm defines `tree`, `gateway_name` and `gateway_version`.
 
 # The files are already stripped and compressed.
 %global __os_install_post %{nil}
@@ -12,7 +12,14 @@
 %global use_source_date_epoch_as_buildtime 1
 %global clamp_mtime_to_source_date_epoch 1
 
-Name: peat-gateway
+%if "%{gateway_name}" == "peat-gateway"
+%global other peat-gateway-fips
+%else
+%global other peat-gateway
+%global variant_description This variant uses AWS-LC's FIPS module.
+%endif
+
+Name: %{gateway_name}
 Version: %{gateway_version}
 Release: 1
 Summary: Control plane for Peat meshes
@@ -20,26 +27,33 @@ License: Apache-2.0
 # rpmbuild adds the libraries. The unit reloads with util-linux's kill, and alert-rules uses sed.
 Requires: ca-certificates, sed, util-linux
 Requires(post): coreutils, glibc-common, shadow-utils
+# Not `Obsoletes`, with which `dnf upgrade` would convert every server that can see both variants.
+Conflicts: %{other}
 
 %description
 peat-gateway enrolls field devices in their peer-to-peer networks, and streams
 every change to their documents into Kafka, NATS, Redis, Postgres, webhooks or
 files. It includes the admin UI and the command-line client.
+%{?variant_description}
 
 %install
 cp -a '%{tree}/.' '%{buildroot}'
+touch '%{buildroot}/usr/share/peat-gateway/installed-%{name}'
 
 # The service is neither started nor restarted: a node's cluster must be configured before its first start, and the
 # nodes of a cluster are upgraded one at a time.
 %post
 /usr/share/peat-gateway/setup-service || exit
-if [ "$1" = 1 ]; then
+# The count is also 1 if this package replaces the other variant, but a node that has run has data.
+if [ "$1" = 1 ] && [ ! -d /var/lib/peat-gateway ]; then
     echo "Review /etc/peat-gateway/config.toml, then run: systemctl enable --now peat-gateway"
 else
     echo "A running node keeps its old version until you run: systemctl restart peat-gateway"
 fi
 
 %preun
+# In a conversion, the other variant is already installed, and takes the service over.
+[ ! -e /usr/share/peat-gateway/installed-%{other} ] || exit 0
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then systemctl disable --now peat-gateway.service || true; fi
 
 %postun
