@@ -29,6 +29,10 @@ image:
   tag: ""
   # Image digest (sha256:…). Takes precedence over the tag.
   digest: ""
+  # Runs the FIPS build (see docs/operations/fips.md). Any image that you name must then have `fips` in its tag.
+  fips: false
+  # Replaces the default of `tag` if `fips` is set. Defaults to the chart's appVersion and `-fips`.
+  fipsTag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 

@@ -111,3 +111,22 @@ components:
             setVariables:
               - name: INSTALLED_RELEASES
                 sensitive: true
+
+  # `--flavor fips` adds `-fips` to the file's name. The package keeps its name, so either variant upgrades the other.
+  - name: fips
+    description: The image is the FIPS build
+    required: true
+    only:
+      flavor: fips
+    actions:
+      onCreate:
+        before:
+          - description: Check that the image is the FIPS build
+            env:
+              - "IMAGE=###ZARF_PKG_TMPL_IMAGE###"
+            cmd: |
+              name=${IMAGE%@*}
+              case ${name##*/} in
+              *:*fips*) ;;
+              *) echo "the tag of $IMAGE lacks 'fips': set IMAGE to a line of images-fips.txt" >&2 && exit 1 ;;
+              esac

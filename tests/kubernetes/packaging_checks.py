@@ -13,6 +13,7 @@ import yaml
 import schema
 from backup_checks import Backups
 from exposure_checks import Exposure
+from fips_checks import Fips
 from gitops_checks import GitOps
 from governance_checks import ExistingReleases, Governance
 from machines import run

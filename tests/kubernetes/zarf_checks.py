@@ -16,7 +16,7 @@ from uds_checks import IMAGE, only
 
 FOLDER = Path("packaging/zarf")
 PACKAGE = yaml.safe_load((FOLDER / "zarf.yaml").read_text().replace("###ZARF_PKG_TMPL_IMAGE###", IMAGE))
-[COMPONENT] = PACKAGE["components"]
+COMPONENT, FIPS_COMPONENT = PACKAGE["components"]
 MANUAL = Path("docs/operations/zarf.md")
 # A value for each variable, and what must then appear in the manifests.
 EFFECTS = {
@@ -151,6 +151,15 @@ class Zarf(unittest.TestCase):
         for installed in [{"peat-gateway": chart_values({"REPLICAS": "0"}, {"podLabels": {"a": "b"}}) | once},
                           {"peat-gateway": None}, {"peat-gateway-2": {"guardRollouts": False}}]:
             self.assertEqual(chart_values({"REPLICAS": "3"}, {"podLabels": None}, installed)["replicas"], 3)
+
+    def test_the_fips_flavor_accepts_only_a_fips_image(self):
+        self.assertEqual(FIPS_COMPONENT["only"], {"flavor": "fips"})
+        [action] = FIPS_COMPONENT["actions"]["onCreate"]["before"]
+        self.assertEqual(action["env"], [f"IMAGE={IMAGE}"])
+        for image in IMAGE.replace("-amd64", "-fips-amd64"), "peat-gateway:fips":
+            run("env", f"IMAGE={image}", "sh", "-e", "-c", action["cmd"])
+        for image in IMAGE, "fips.example:5000/fips:1", "registry.example:5000/fips":
+            self.assertIn("images-fips.txt", run("env", f"IMAGE={image}", "sh", "-e", "-c", action["cmd"], fails=True))
 
     def test_the_action_lists_the_releases_and_fails_if_it_cannot(self):
         [action] = COMPONENT["actions"]["onDeploy"]["before"]

@@ -16,7 +16,12 @@ affinity: {nodeAffinity: {{ toJson . }}}
 {{/* Fields shared by all containers in the chart. */}}
 {{- define "peat.container" -}}
 {{- with .Values.image -}}
-{{- $version := .digest | empty | ternary (printf ":%s" (.tag | default $.Chart.AppVersion)) (printf "@%s" .digest) -}}
+{{- $tag := .tag | default $.Chart.AppVersion -}}
+{{- /* In a published chart, the default tag pins the digest of the standard image. */ -}}
+{{- if and .fips (or (not .tag) (hasPrefix (print $.Chart.AppVersion "@") .tag)) -}}
+{{- $tag = .fipsTag | default (print $.Chart.AppVersion "-fips") -}}
+{{- end -}}
+{{- $version := .digest | empty | ternary (printf ":%s" $tag) (printf "@%s" .digest) -}}
 image: {{ include "peat.image" (list $ (print .repository (regexMatch "[:@][^/]*$" .repository | ternary "" $version))) | quote }}
 imagePullPolicy: {{ .pullPolicy }}
 {{- end }}
@@ -38,8 +43,12 @@ securityContext: {{ mergeOverwrite $restricted (.Values.securityContext | defaul
 {{- uniq $secrets | toJson }}
 {{- end }}
 
-{{/* Applies global.imageRegistry. Arguments: the root context and an image reference. */}}
+{{/* Checks image.fips and applies global.imageRegistry. Arguments: the root context and an image reference. */}}
 {{- define "peat.image" -}}
+{{- $tag := last . | splitList "@" | first | regexFind ":[^/]*$" }}
+{{- if and (first .).Values.image.fips (not (contains "fips" $tag)) }}
+{{- fail (printf "image.fips is set, but the image %s has no `fips` in its tag: remove the tag or digest from image and secretsJob.image, or set image.tag to a FIPS image's TAG or TAG@DIGEST" (last .)) }}
+{{- end }}
 {{- with get ((first .).Values.global | default dict) "imageRegistry" }}
 {{- /* As in Docker, the first component is a registry if it is localhost or has a dot or a port. */}}
 {{- trimSuffix "/" . }}/{{ regexReplaceAll "^([^/]*[.:][^/]*|localhost)/" (last $) "" }}
