@@ -48,6 +48,8 @@ alarm_kinds! {
     ClockJumped = "clock_jumped",
     /// The cluster's clock is ahead of the nodes' clocks, which are behind or were corrected after a jump.
     ClockAhead = "clock_ahead",
+    /// The cluster requires the FIPS build, and this node runs the standard build.
+    FipsRequired = "fips_required",
 }
 
 impl AlarmKind {

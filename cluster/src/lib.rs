@@ -38,6 +38,7 @@ pub mod backup;
 mod blocking;
 #[cfg(any(test, feature = "mutants"))]
 pub mod bugs;
+mod build_version;
 mod compat;
 pub mod config;
 pub mod error;

@@ -20,13 +20,14 @@ FORMAT_VERSION = 57
 PROCESSES_MAX = 4
 LINT = Path(__file__).resolve().parents[2] / ".ci/lib/lint"
 # The same targets and features as in .ci/lint. With others, Clippy would check every crate again.
-LINT_ARGUMENTS = "--quiet --workspace --all-targets --all-features --message-format json-render-diagnostics"
+LINT_ARGUMENTS = "--quiet --workspace --all-targets --message-format json-render-diagnostics"
+LINT_FEATURES = "--features=full,mutants"
 
 
 class Workspace:
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, features: str = LINT_FEATURES) -> None:
         self.root = root
-        messages = [json.loads(line) for line in self.output([LINT, *LINT_ARGUMENTS.split()]).splitlines()]
+        messages = [json.loads(line) for line in self.output([LINT, *LINT_ARGUMENTS.split(), features]).splitlines()]
         self.scripts = {one["package_id"]: one for one in messages if one["reason"] == "build-script-executed"}
         self.libraries = {one["package_id"]: one for one in messages if is_library(one)}
         workspace = json.loads(self.output("cargo metadata --format-version 1 --no-deps --locked".split()))

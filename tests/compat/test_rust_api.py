@@ -94,7 +94,7 @@ def describe(root: Path, side: int, base: str, features: str) -> Listing:
         (root / name / "Cargo.toml").write_text(f'package = {{ name = "{name}", edition = "2024" }}\nlib.test = false\n{more}')
         (root / name / "src/lib.rs").write_text(f"#![allow(warnings)]\n{source}")
     subprocess.run(["cargo", "generate-lockfile", "--offline", "--quiet"], cwd=root, check=True)
-    return rust_api.describe(Workspace(root).crates())
+    return rust_api.describe(Workspace(root, "--all-features").crates())
 
 
 class RustApi(unittest.TestCase):

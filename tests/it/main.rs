@@ -36,6 +36,7 @@ mod dev_command;
 mod durability;
 mod enrollment;
 mod enrollment_import;
+mod fips;
 mod formation_limits;
 mod group_commit;
 #[cfg(feature = "webhook")]

@@ -10,17 +10,20 @@ use std::time::Duration;
 use peat_gateway_crypto::internal::random;
 use peat_gateway_proto::cluster as proto;
 use thiserror::Error;
-use tonic::{Code, Status};
+use tonic::{Code, Extensions, Request, Status};
 
+use crate::build_version::is_fips_build;
 use crate::evidence::ShortClusterId;
 use crate::raft::Member;
 use crate::status::NodeVersions;
 use crate::transport::peers::{InvalidAddress, Peers};
-use crate::transport::token::{TokenKey, proves};
+use crate::transport::token::{Claim, TokenKey};
 use crate::wire::versions::versions_from_wire;
 
 /// The metadata key in a response to `Identify` with the clusters that the node ignores. Older builds omit it.
 pub(crate) const IGNORED_CLUSTERS: &str = "peat-ignored-clusters";
+/// The metadata key in a response to `Identify` with the node's build version. Older builds omit it.
+pub(crate) const BUILD_VERSION: &str = "peat-build-version";
 /// Timeout for a single request.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -43,6 +46,8 @@ pub(crate) struct IdentifiedNode {
     pub(crate) cluster_id: Option<[u8; 16]>,
     /// The cluster versions that the node's build supports.
     pub(crate) versions: NodeVersions,
+    /// Whether the node runs the FIPS build.
+    pub(crate) is_fips: bool,
     /// The name and addresses that the node reports.
     pub(crate) member: Member,
     /// The members of the node's cluster by ID; empty until the cluster is initialized.
@@ -111,15 +116,16 @@ impl HandshakeClient {
         let mut challenge = [0; 32];
         random::fill(&mut challenge).map_err(IdentifyError::Challenge)?;
         let mut client = self.peers.unidentified_client(address)?;
-        let call = client.identify(proto::IdentifyRequest {
-            token_proof: self.token.identify(&challenge).as_bytes().to_vec().into(),
-            challenge: challenge.to_vec().into(),
-        });
-        let response =
-            with_timeout(call).await.map_err(|status| CallError::new(address, status))?;
+        let (metadata, token_proof) = self.token.prove(Claim::Identify { challenge: &challenge });
+        let request = proto::IdentifyRequest { token_proof, challenge: challenge.to_vec().into() };
+        let call = client.identify(Request::from_parts(metadata, Extensions::new(), request));
+        let response = with_timeout(call).await;
+        let response = response.map_err(|status| CallError::new(address, self.explain(status)))?;
         let (metadata, response, _) = response.into_parts();
         let ignored = metadata.get(IGNORED_CLUSTERS).and_then(|value| value.to_str().ok());
-        if !proves(&self.token.identified(&challenge, response.node_id), &response.token_proof) {
+        let build_version = metadata.get(BUILD_VERSION).and_then(|value| value.to_str().ok());
+        let claim = Claim::Identified { challenge: &challenge, node_id: response.node_id };
+        if !self.token.verify(claim, &metadata, &response.token_proof) {
             return Err(IdentifyError::WrongToken { address: address.to_owned() });
         }
         let incomplete = || IdentifyError::Incomplete { address: address.to_owned() };
@@ -132,10 +138,22 @@ impl HandshakeClient {
             boot_id: response.boot_id,
             cluster_id: response.cluster_id.as_ref().try_into().ok(),
             versions,
+            is_fips: build_version.is_some_and(is_fips_build),
             member: member.into(),
             members: members.collect(),
             ignored_clusters: ShortClusterId::parse_list(ignored.unwrap_or_default()),
         })
+    }
+
+    /// An older build takes a request without its form of proof for one with another token.
+    fn explain(&self, status: Status) -> Status {
+        if status.code() != Code::PermissionDenied || self.token.allows_blake3() {
+            return status;
+        }
+        Status::permission_denied(format!(
+            "{}; or that node runs a release without a FIPS build, and must be upgraded first",
+            status.message()
+        ))
     }
 
     /// Requests that a node persist the cluster ID. Returns the cluster that the node belongs to.
@@ -146,11 +164,11 @@ impl HandshakeClient {
         cluster_id: [u8; 16],
     ) -> Result<[u8; 16], Status> {
         let mut client = self.peers.unidentified_client(address)?;
-        let call = client.adopt(proto::AdoptRequest {
-            token_proof: self.token.adopt(&cluster_id, node_id).as_bytes().to_vec().into(),
-            cluster_id: cluster_id.to_vec().into(),
-            node_id,
-        });
+        let (metadata, token_proof) =
+            self.token.prove(Claim::Adopt { cluster_id: &cluster_id, node_id });
+        let request =
+            proto::AdoptRequest { token_proof, cluster_id: cluster_id.to_vec().into(), node_id };
+        let call = client.adopt(Request::from_parts(metadata, Extensions::new(), request));
         let response = with_timeout(call).await?.into_inner();
         <[u8; 16]>::try_from(response.cluster_id.as_ref())
             .map_err(|_| Status::internal("its response has no cluster ID"))
@@ -165,13 +183,18 @@ impl HandshakeClient {
         boot_id: u64,
     ) -> Result<proto::MembershipResponse, Status> {
         let mut client = self.peers.unidentified_client(address)?;
-        let proof = self.token.join(&cluster_id, member.node_id, &member.peer_address);
-        let call = client.join(proto::JoinRequest {
-            token_proof: proof.as_bytes().to_vec().into(),
+        let (metadata, token_proof) = self.token.prove(Claim::Join {
+            cluster_id: &cluster_id,
+            node_id: member.node_id,
+            peer_address: &member.peer_address,
+        });
+        let request = proto::JoinRequest {
+            token_proof,
             cluster_id: cluster_id.to_vec().into(),
             member: Some(member),
             boot_id,
-        });
+        };
+        let call = client.join(Request::from_parts(metadata, Extensions::new(), request));
         match tokio::time::timeout(QUERY_TIMEOUT * 4, call).await {
             Ok(response) => response.map(tonic::Response::into_inner),
             Err(_) => Err(Status::deadline_exceeded("request timed out")),

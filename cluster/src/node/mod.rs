@@ -22,6 +22,7 @@ mod credentials;
 mod departure;
 mod early_election;
 mod find_leader;
+mod fips;
 mod handshake;
 mod leadership;
 pub(crate) mod membership;

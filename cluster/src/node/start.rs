@@ -183,7 +183,10 @@ impl Node {
                 let reason = store.failure().borrow().clone();
                 StartError::Consensus(reason.unwrap_or_else(|| error.to_string()))
             })?;
-        let token = TokenKey::new(&config.cluster_token);
+        let token = TokenKey::new(&config.cluster_token, {
+            let store = store.clone();
+            move || super::fips::allows_blake3(&store)
+        });
         let shutdown = CancellationToken::new();
         let clocks = Arc::new(Clocks::new());
         let (leadership_sender, leadership) = watch::channel(Leadership::Follower);

@@ -14,6 +14,7 @@ use peat_gateway_state::ids::{Hash32, NodeId};
 use tonic::{Response, Status};
 
 use super::core::Core;
+use crate::build_version::build_version;
 use crate::health::Alarm;
 use crate::raft::Member;
 use crate::status::{NodeStatus, NodeVersions, Role};
@@ -51,7 +52,7 @@ pub(crate) fn local_status(core: &Core) -> NodeStatus {
         lag: None,
         last_contact_ms: None,
         state_hash: Some(state_hash),
-        build_version: env!("CARGO_PKG_VERSION").to_owned(),
+        build_version: build_version(),
         versions: Some(own_versions(core)),
         problem: None,
         alarms: core.health.alarms(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures_util::future::{join3, join4};
+use futures_util::future::join4;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -21,7 +21,7 @@ use super::monitor::{
 use super::other_clusters::survey::Survey;
 use super::parts::Parts;
 use super::readiness::watch_recovery;
-use super::{leadership, quorum_loss, quorum_probe, raise, versions};
+use super::{fips, leadership, quorum_loss, quorum_probe, raise, versions};
 use crate::config::StorageLimits;
 use crate::status::Leadership;
 use crate::store::PeerAcksFile;
@@ -179,11 +179,12 @@ impl Tasks<'_> {
         });
     }
 
-    /// Starts the tasks that check the connections to the other members.
+    /// Starts the tasks that check the connections to the other members, and that this build may be among them.
     pub(super) fn watch_network(&self) {
         self.spawn(|parts, shutdown| async move {
             let core = &parts.core;
-            let tasks = join3(
+            let tasks = join4(
+                fips::watch_requirement(core),
                 network::measure_round_trips(core),
                 network::check_leader(core),
                 quorum_loss::run(core),

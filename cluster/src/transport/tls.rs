@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
-use peat_gateway_crypto::internal::{sha256, tls};
+use peat_gateway_crypto::internal::{mode, sha256, tls};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::CryptoProvider;
@@ -226,6 +226,7 @@ fn server_config(
         .with_client_cert_verifier(checker.clients.clone())
         .with_single_cert(chain.to_vec(), key.clone_key())?;
     config.alpn_protocols = vec![PROTOCOL.to_vec()];
+    mode::check_tls("peer connections", config.fips())?;
     Ok(config)
 }
 
@@ -240,6 +241,7 @@ fn client_config(
         .with_root_certificates(roots)
         .with_client_auth_cert(chain, key)?;
     config.alpn_protocols = vec![PROTOCOL.to_vec()];
+    mode::check_tls("peer connections", config.fips())?;
     Ok(config)
 }
 

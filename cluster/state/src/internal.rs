@@ -29,7 +29,9 @@ pub use crate::query::restore::{
     all_formations, awaits_confirmation, cursor_lag, expected_log, is_held, predecessors,
     reopened_rotations, restore_state, unconfirmed_certificates,
 };
-pub use crate::query::security_settings::{IdleTimeouts, notice_id, security_settings};
+pub use crate::query::security_settings::{
+    IdleTimeouts, notice_id, requires_fips, security_settings,
+};
 pub use crate::record::device_keys::{FORMER_KEYS_MAX, FormerKey, FormerKeys, KeyChange};
 pub use crate::record::differences::KnownDifferences;
 pub use crate::record::erased::{ErasedDocument, ErasureTerms, ErasureTrace};
@@ -46,8 +48,8 @@ pub use crate::record::response::{with_response, without_response};
 pub use crate::record::uptime::Uptime;
 pub use crate::record::withheld::WithheldContent;
 pub use crate::version_gates::{
-    CLOCK_JUMPS_FROM, DELETION_REASONS_FROM, DELETION_STEPS_FROM, DELIVERY_PERIODS_FROM,
-    DESCRIPTIONS_FROM, DEVICE_KEYS_FROM, DEVICE_NAMES_FROM, ERASURE_RECORDS_FROM,
-    FORMATION_SETTINGS_FROM, LINEAGE_FROM, POSITION_FIELDS_FROM, PROBLEM_ENDINGS_FROM,
-    RECOVERY_LOG_FROM, RETENTION_FROM, SINK_ROUTES_FROM, UPTIME_FROM,
+    APPROVED_FORMS_FROM, CLOCK_JUMPS_FROM, DELETION_REASONS_FROM, DELETION_STEPS_FROM,
+    DELIVERY_PERIODS_FROM, DESCRIPTIONS_FROM, DEVICE_KEYS_FROM, DEVICE_NAMES_FROM,
+    ERASURE_RECORDS_FROM, FORMATION_SETTINGS_FROM, LINEAGE_FROM, POSITION_FIELDS_FROM,
+    PROBLEM_ENDINGS_FROM, RECOVERY_LOG_FROM, RETENTION_FROM, SINK_ROUTES_FROM, UPTIME_FROM,
 };

@@ -114,3 +114,6 @@ pub const DEVICE_NAMES_FROM: u16 = 11;
 pub const DELIVERY_PERIODS_FROM: u16 = 11;
 /// The cluster version since which the cluster has security settings: idle timeouts, a sign-in notice and a banner.
 pub(crate) const SECURITY_SETTINGS_FROM: u16 = 11;
+/// The cluster version since which every member reads the forms that FIPS 140-3 approves: streams that store their nonces,
+/// and proofs of the cluster token with HMAC.
+pub const APPROVED_FORMS_FROM: u16 = 11;

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::SystemTime;
 
-use peat_gateway_crypto::internal::{sha256, tls};
+use peat_gateway_crypto::internal::{mode, sha256, tls};
 use peat_gateway_host::pem;
 use peat_gateway_identity::certificate::any_client;
 use rustls::ServerConfig;
@@ -209,7 +209,11 @@ impl Contents {
                     versions.with_no_client_auth()
                 }
             })
-            .and_then(|server| server.with_single_cert(chain, key));
+            .and_then(|server| server.with_single_cert(chain, key))
+            .and_then(|server| {
+                mode::check_tls("the API", server.fips())?;
+                Ok(server)
+            });
         let mut server = server.map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 CertificateError::KeyMismatch { cert: files.cert.clone(), key: files.key.clone() }

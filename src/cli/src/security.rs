@@ -1,6 +1,7 @@
 //! The security settings in `cluster settings`, and the notice and the banner that other commands show.
 
 use clap::Args;
+use clap::builder::BoolishValueParser;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{SecuritySettings, SignInPage};
 use peat_gateway_client::{Client, Error, requests};
@@ -29,6 +30,9 @@ pub(super) struct SecurityChanges {
     /// Background color of the banner, such as '#007a33'; '' restores the default
     #[arg(long, value_name = "COLOR")]
     banner_color: Option<String>,
+    /// Whether only nodes with the FIPS build may join; every member must run it already
+    #[arg(long, value_name = "BOOL", value_parser = BoolishValueParser::new())]
+    require_fips: Option<bool>,
 }
 
 pub(super) const COLUMNS: &[Column] = columns! { SecuritySettings:
@@ -36,6 +40,7 @@ pub(super) const COLUMNS: &[Column] = columns! { SecuritySettings:
     ("admin_session_idle_ms", admin_session_idle_ms),
     ("banner_text", banner_text),
     ("banner_color", banner_color),
+    ("require_fips", require_fips),
 };
 
 impl SecurityChanges {
@@ -62,6 +67,9 @@ impl SecurityChanges {
                 Some(text) => text.replace("\r\n", "\n").into(),
             };
             patch.insert(name.to_owned(), value);
+        }
+        if let Some(is_required) = self.require_fips {
+            patch.insert("require_fips".to_owned(), is_required.into());
         }
         Ok(patch)
     }

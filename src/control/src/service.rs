@@ -319,7 +319,7 @@ impl Resources {
             checkpoints,
             audit_forwarding: AuditForwarding::new(store.clone(), keyring.clone(), sink_settings),
             members: Members::new(store.clone(), cluster.clone()),
-            settings: ReplicatedSettings::new(store.clone()),
+            settings: ReplicatedSettings::new(store.clone(), cluster.clone()),
             keys: Keys::new(store.clone(), keyring),
             moves: Moves::new(store.clone(), cluster.clone(), rejections.clone()),
             snapshots: Snapshots::new(cluster, rejections.clone()),

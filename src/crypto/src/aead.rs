@@ -1,9 +1,8 @@
 //! AES-256-GCM (NIST SP 800-38D). `context` is the additional authenticated data, and a ciphertext ends with its tag.
 
-use aes_gcm::aead::{Aead, AeadInOut, KeyInit, Payload};
-use aes_gcm::{Aes256Gcm, Nonce};
 use zeroize::Zeroizing;
 
+use crate::library::aead as library;
 use crate::random;
 
 /// Length of a key, in bytes.
@@ -33,12 +32,11 @@ pub fn encrypt(
     plaintext: &[u8],
     context: &[u8],
 ) -> Result<Encrypted, random::Error> {
-    let mut nonce = [0; NONCE_BYTES];
-    random::fill(&mut nonce)?;
-    Ok(Encrypted { nonce, ciphertext: encrypt_with(key, &nonce, plaintext, context) })
+    library::encrypt(key, plaintext, context)
 }
 
-/// Encrypts one chunk of a stream whose format doesn't store nonces. Everything else uses [`encrypt`].
+/// Encrypts one chunk of a stream whose format doesn't store nonces. Everything else uses [`encrypt`], because
+/// FIPS 140-3 doesn't approve this.
 ///
 /// The caller must never use a nonce twice with one key: that reveals plaintext, and allows forgeries.
 ///
@@ -50,18 +48,7 @@ pub fn encrypt_with_counter_nonce(
     plaintext: &[u8],
     context: &[u8],
 ) -> Vec<u8> {
-    encrypt_with(key, nonce, plaintext, context)
-}
-
-fn encrypt_with(
-    key: &[u8; KEY_BYTES],
-    nonce: &[u8; NONCE_BYTES],
-    plaintext: &[u8],
-    context: &[u8],
-) -> Vec<u8> {
-    Aes256Gcm::new(key.into())
-        .encrypt(&Nonce::from(*nonce), Payload { msg: plaintext, aad: context })
-        .expect("secrets and chunks are far below GCM's size limit")
+    library::encrypt_with_nonce(key, nonce, plaintext, context)
 }
 
 /// Decrypts a secret. Returns `None` if authentication fails.
@@ -73,23 +60,23 @@ pub fn decrypt(
 ) -> Option<Zeroizing<Vec<u8>>> {
     // Decrypt in place, so that no plaintext is left in a buffer that isn't zeroized.
     let mut buffer = Zeroizing::new(ciphertext.to_vec());
-    Aes256Gcm::new(key.into())
-        .decrypt_in_place(&Nonce::from(*nonce), context, &mut *buffer)
-        .ok()?;
+    library::Key::new(key).decrypt_in_place(nonce, &mut buffer, context)?;
     Some(buffer)
 }
 
 /// A key that is expanded once, to decrypt many values that applications encrypted.
-pub struct DecryptionKey(Aes256Gcm);
+pub struct DecryptionKey(library::Key);
 
 impl DecryptionKey {
     /// Returns `None` unless the key has [`KEY_BYTES`] bytes.
     pub fn new(key: &[u8]) -> Option<Self> {
-        Aes256Gcm::new_from_slice(key).ok().map(Self)
+        Some(Self(library::Key::new(key.try_into().ok()?)))
     }
 
     /// Decrypts a value that has no context. Returns `None` if authentication fails.
     pub fn decrypt(&self, nonce: &[u8; NONCE_BYTES], ciphertext: &[u8]) -> Option<Vec<u8>> {
-        self.0.decrypt(&Nonce::from(*nonce), ciphertext).ok()
+        let mut buffer = ciphertext.to_vec();
+        self.0.decrypt_in_place(nonce, &mut buffer, &[])?;
+        Some(buffer)
     }
 }

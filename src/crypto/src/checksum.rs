@@ -2,8 +2,9 @@
 //!
 //! Nothing here may protect a secret or authenticate a party. If in doubt, use `sha256`.
 
-use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use sha2::{Digest, Sha256};
+
+use crate::library::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
 /// Length of a BLAKE3 hash, in bytes.
 pub const BLAKE3_BYTES: usize = 32;

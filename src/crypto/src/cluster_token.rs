@@ -1,34 +1,56 @@
-//! Keyed BLAKE3, with which nodes prove to each other that they have the cluster token.
+//! The proofs with which nodes show each other that they have the cluster token.
 //!
-//! Nodes of different releases verify each other's proofs, so another algorithm needs a new form of the messages.
+//! Nodes of different releases verify each other's proofs, so neither form may ever change.
 
-use crate::constant_time;
+use std::iter;
 
-/// Domain separation context for the derived key. Must never change.
+use zeroize::Zeroizing;
+
+use crate::{constant_time, kdf, mac};
+
+/// Separates the derived keys from any other use of the token.
 const KEY_CONTEXT: &str = "peat-gateway 2026-11 cluster token";
 
-/// A key that is derived from the cluster token.
-#[derive(Clone)]
-pub struct Key([u8; 32]);
+/// How a proof is computed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    /// Keyed BLAKE3, which is all that builds before cluster version 11 know. FIPS 140-3 doesn't approve it.
+    Blake3,
+    /// HMAC-SHA256, with a key from HKDF.
+    Hmac,
+}
 
-impl Key {
-    /// Derives the key. Any token works, even an empty one.
-    pub fn derive(token: &str) -> Self {
-        Self(blake3::derive_key(KEY_CONTEXT, token.as_bytes()))
+/// The cluster token. Keys are derived on use, so that a form that isn't used never sees the token.
+#[derive(Clone)]
+pub struct Token(Zeroizing<Vec<u8>>);
+
+impl Token {
+    /// Any token works, even an empty one.
+    pub fn new(token: &str) -> Self {
+        Self(Zeroizing::new(token.as_bytes().to_vec()))
     }
 
     /// Authenticates a message of one kind. The boundaries between its parts are authenticated too.
-    pub fn prove(&self, kind: &[u8], parts: &[&[u8]]) -> Proof {
-        let mut hasher = blake3::Hasher::new_keyed(&self.0);
-        for part in std::iter::once(&kind).chain(parts) {
-            hasher.update(&(part.len() as u64).to_be_bytes());
-            hasher.update(part);
+    pub fn prove(&self, form: Form, kind: &[u8], parts: &[&[u8]]) -> Proof {
+        let mut message = Vec::new();
+        for part in iter::once(&kind).chain(parts) {
+            message.extend_from_slice(&(part.len() as u64).to_be_bytes());
+            message.extend_from_slice(part);
         }
-        Proof(hasher.finalize().into())
+        match form {
+            Form::Blake3 => {
+                let key = Zeroizing::new(blake3::derive_key(KEY_CONTEXT, &self.0));
+                Proof(blake3::keyed_hash(&key, &message).into())
+            }
+            Form::Hmac => {
+                let key = kdf::derive::<32>(KEY_CONTEXT.as_bytes(), &self.0, &[b"hmac"]);
+                Proof(mac::sign(key.as_slice(), &[&message]))
+            }
+        }
     }
 }
 
-impl PartialEq for Key {
+impl PartialEq for Token {
     fn eq(&self, other: &Self) -> bool {
         constant_time::equal(&self.0, &other.0)
     }

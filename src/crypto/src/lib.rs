@@ -1,13 +1,15 @@
 //! The gateway's cryptographic operations. No other crate calls a primitive or chooses a TLS provider (ADR 0076).
 //!
 //! ```text
-//!   feature       modules                                                  libraries
-//!   (none)        sha256, checksum                                         ring, sha2, blake3
+//!   feature       modules                                                  libraries of the standard build
+//!   (none)        sha256, checksum, mode                                   ring, sha2, blake3
 //!   secrets       aead, kdf, mac, cluster_token, constant_time, random     aes-gcm, hkdf, hmac, blake3, subtle, getrandom
 //!   ed25519       ed25519, released_key                                    ed25519-dalek
 //!   signatures    signature, streamed_signature                            ring, rsa, p256, p384
 //!   tls           tls                                                      rustls with ring
 //! ```
+//!
+//! Those modules define the operations. `standard/` performs them, or `fips/` with the feature of that name (ADR 0077).
 //!
 //! Callers pass bytes and get bytes, so that a library can be replaced here alone. The only foreign types are those of
 //! rustls, `Zeroizing`, and the two that released signatures name: `random::Error` and `released_key::SigningKey`.
@@ -21,10 +23,13 @@ mod cluster_token;
 mod constant_time;
 #[cfg(feature = "ed25519")]
 mod ed25519;
+#[cfg(feature = "fips")]
+mod fips;
 #[cfg(feature = "secrets")]
 mod kdf;
 #[cfg(feature = "secrets")]
 mod mac;
+mod mode;
 #[cfg(feature = "secrets")]
 mod random;
 #[cfg(feature = "ed25519")]
@@ -32,12 +37,19 @@ mod released_key;
 mod sha256;
 #[cfg(feature = "signatures")]
 mod signature;
+#[cfg(not(feature = "fips"))]
+mod standard;
 #[cfg(feature = "signatures")]
 mod streamed_signature;
 #[cfg(test)]
 mod tests;
 #[cfg(feature = "tls")]
 mod tls;
+
+#[cfg(feature = "fips")]
+use fips as library;
+#[cfg(not(feature = "fips"))]
+use standard as library;
 
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 pub mod internal {
@@ -58,7 +70,7 @@ pub mod internal {
     /// Proofs of possession of the cluster token.
     #[cfg(feature = "secrets")]
     pub mod cluster_token {
-        pub use crate::cluster_token::{Key, Proof};
+        pub use crate::cluster_token::{Form, Proof, Token};
     }
 
     /// Comparison of secrets.
@@ -83,6 +95,11 @@ pub mod internal {
     #[cfg(feature = "secrets")]
     pub mod mac {
         pub use crate::mac::{Key, sign};
+    }
+
+    /// The FIPS mode.
+    pub mod mode {
+        pub use crate::mode::{IS_FIPS, NotInFipsMode, check_tls, fips_module, self_test};
     }
 
     /// Random bytes for keys, tokens and challenges.
@@ -113,8 +130,7 @@ pub mod internal {
     #[cfg(feature = "tls")]
     pub mod tls {
         pub use crate::tls::{
-            BACKEND, Backend, install_provider, mesh_provider, provider, signature_algorithms,
-            signing_key,
+            install_provider, mesh_provider, provider, signature_algorithms, signing_key,
         };
     }
 }

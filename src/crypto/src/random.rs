@@ -1,4 +1,4 @@
-//! The operating system's random number generator.
+//! The operating system's random number generator, or the FIPS module's.
 
 // Released signatures name this type, so it stays even if the bytes come from elsewhere.
 pub use getrandom::Error;
@@ -8,7 +8,7 @@ pub use getrandom::Error;
 /// # Errors
 /// The generator failed. The buffer must not be used.
 pub fn fill(buffer: &mut [u8]) -> Result<(), Error> {
-    getrandom::fill(buffer)
+    crate::library::fill_random(buffer)
 }
 
 /// Returns an unpredictable number.
@@ -16,5 +16,7 @@ pub fn fill(buffer: &mut [u8]) -> Result<(), Error> {
 /// # Errors
 /// The generator failed.
 pub fn u64() -> Result<u64, Error> {
-    getrandom::u64()
+    let mut bytes = [0; 8];
+    fill(&mut bytes)?;
+    Ok(u64::from_ne_bytes(bytes))
 }

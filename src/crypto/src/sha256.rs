@@ -1,13 +1,14 @@
 //! SHA-256 (FIPS 180-4), for stored tokens, the audit chain, and every hash for which `checksum` has no function.
 
-use ring::digest::{Context, Digest, SHA256};
+use crate::library;
+use crate::library::digest::{Context, Digest, SHA256};
 
 /// Length of a digest, in bytes.
 pub const DIGEST_BYTES: usize = 32;
 
 /// Returns the digest of the bytes.
 pub fn digest(bytes: impl AsRef<[u8]>) -> [u8; DIGEST_BYTES] {
-    to_array(&ring::digest::digest(&SHA256, bytes.as_ref()))
+    to_array(&library::digest::digest(&SHA256, bytes.as_ref()))
 }
 
 /// Returns the digest of the concatenated parts. The boundaries between them don't affect it.

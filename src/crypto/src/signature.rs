@@ -1,10 +1,11 @@
 //! The signatures of tokens (RFC 7518 §3, RFC 8037) and of SAML requests.
 //!
-//! These use `ring`, because enrollment verifies thousands of RSA signatures per second, and because the `rsa` crate
-//! must never get a private key: its timing leaks the key (RUSTSEC-2023-0071).
+//! `aws-lc-rs` has the same interface as `ring`. The standard build uses `ring` because enrollment verifies thousands of
+//! RSA signatures per second, and because the `rsa` crate must never get a private key: its timing leaks the key
+//! (RUSTSEC-2023-0071).
 
-use ring::rand::SystemRandom;
-use ring::signature::{
+use crate::library::rand::SystemRandom;
+use crate::library::signature::{
     self, RsaKeyPair, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
 };
 
@@ -85,10 +86,17 @@ impl RsaSigner {
 
     /// Signs a message. Returns `None` if the library fails, which reports no reason.
     pub fn sign(&self, message: &[u8]) -> Option<Vec<u8>> {
-        let mut signed = vec![0; self.0.public().modulus_len()];
+        let mut signed = vec![0; self.signature_bytes()];
         self.0
             .sign(&signature::RSA_PKCS1_SHA256, &SystemRandom::new(), message, &mut signed)
             .ok()?;
         Some(signed)
+    }
+
+    fn signature_bytes(&self) -> usize {
+        #[cfg(feature = "fips")]
+        return self.0.public_modulus_len();
+        #[cfg(not(feature = "fips"))]
+        return self.0.public().modulus_len();
     }
 }

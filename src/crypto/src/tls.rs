@@ -6,18 +6,9 @@ use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::SigningKey;
 
-static PROVIDER: LazyLock<Arc<CryptoProvider>> =
-    LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
+use crate::library::tls as library;
 
-/// The library behind [`provider`], for a client that takes its name instead of a provider, such as the AWS SDK.
-pub const BACKEND: Backend = Backend::Ring;
-
-/// A library that can be behind [`provider`]. Match it without a wildcard, so that a new one can't be missed.
-#[derive(Clone, Copy, Debug)]
-pub enum Backend {
-    /// `ring`.
-    Ring,
-}
+static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(library::provider()));
 
 /// Returns the provider for every TLS connection except those of meshes.
 pub fn provider() -> Arc<CryptoProvider> {
@@ -50,7 +41,8 @@ pub fn signature_algorithms() -> WebPkiSupportedAlgorithms {
 /// Loads a private key.
 ///
 /// # Errors
-/// The key is malformed, or isn't RSA with 2,048 to 4,096 bits, P-256, P-384 or Ed25519.
+/// The key is malformed, or isn't RSA with 2,048 to 4,096 bits, P-256, P-384 or Ed25519. The FIPS build also accepts
+/// P-521, and RSA with up to 8,192 bits.
 pub fn signing_key(der: &PrivateKeyDer<'_>) -> Result<Arc<dyn SigningKey>, rustls::Error> {
-    rustls::crypto::ring::sign::any_supported_type(der)
+    library::signing_key(der)
 }

@@ -15,6 +15,7 @@ mod tests;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::LazyLock;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
@@ -25,7 +26,9 @@ use peat_gateway_cli::runtime::{
 };
 use peat_gateway_cli::{examples, output};
 use peat_gateway_cluster::StartError;
+use peat_gateway_cluster::internal::build_version;
 use peat_gateway_config::{Config, Flags, Problems, Process, telemetry};
+use peat_gateway_crypto::internal::mode;
 use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_leader::LeaderWork;
 use rustix::process::{getegid, geteuid};
@@ -41,7 +44,7 @@ use crate::{measure, otlp};
 
 /// Control plane for Peat meshes. With no subcommand, runs `serve` with settings from the environment.
 #[derive(Parser, Debug)]
-#[command(name = "peat-gateway", version, propagate_version = true, mut_subcommands = examples::add, grouped = ())]
+#[command(name = "peat-gateway", version = version(), propagate_version = true, mut_subcommands = examples::add, grouped = ())]
 pub struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -145,6 +148,15 @@ fn ownership_remedy(cause: &str, data_dir: &Path) -> Option<String> {
 pub fn main() -> ExitCode {
     let line = repair::without_fallback(std::env::args_os().collect());
     parse_and_run(tool::redirect_help(line), run)
+}
+
+/// Returns what `--version` prints after the program's name, such as `0.1.2+fips (AWS-LC FIPS 4.3.0)`.
+fn version() -> &'static str {
+    static VERSION: LazyLock<String> = LazyLock::new(|| match mode::fips_module() {
+        Some(module) => format!("{} ({module})", build_version()),
+        None => build_version(),
+    });
+    &VERSION
 }
 
 fn run(cli: Cli) -> Result<(), Failure> {

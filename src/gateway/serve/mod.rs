@@ -9,6 +9,7 @@
 //! ```
 
 mod check;
+mod fips;
 mod held;
 mod http;
 mod initialize;
@@ -131,6 +132,7 @@ where
     W: Fn(LeaderWork) -> F + Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
+    fips::check().map_err(|error| ServeError::Failed(error.to_string()))?;
     open_files::raise_limit();
     let data_dir = &config.gateway.data_dir;
     std::fs::create_dir_all(data_dir).map_err(|source| ServeError::Start {

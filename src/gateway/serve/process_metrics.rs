@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use peat_gateway_crypto::internal::mode::IS_FIPS;
 use peat_gateway_metrics::{Definition, catalog};
 use prometheus::Registry;
 use prometheus::core::{Collector, Desc};
@@ -11,14 +12,15 @@ use rustix::process::{Resource, getrlimit};
 /// The unit of times in `/proc` (`USER_HZ`), which is the same on all supported architectures.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-const FEATURES: [(&str, bool); 9] = [
+const FEATURES: [(&str, bool); 10] = [
     ("aws-kms", cfg!(feature = "aws-kms")),
+    ("fips", IS_FIPS),
     ("kafka", cfg!(feature = "kafka")),
     ("nats", cfg!(feature = "nats")),
     ("oidc", cfg!(feature = "oidc")),
     ("postgres", cfg!(feature = "postgres")),
     ("redis", cfg!(feature = "redis")),
-    ("saml", cfg!(feature = "saml")),
+    ("saml", cfg!(feature = "saml-protocol")),
     ("vault", cfg!(feature = "vault")),
     ("webhook", cfg!(feature = "webhook")),
 ];
@@ -37,6 +39,7 @@ pub(super) fn register(registry: &Registry) {
     peat_gateway_metrics::register(registry, catalog::BUILD_INFO.int_gauge_vec())
         .with_label_values(&[env!("CARGO_PKG_VERSION"), revision, &features.join(",")])
         .set(1);
+    peat_gateway_metrics::register(registry, catalog::FIPS_MODE.int_gauge()).set(IS_FIPS.into());
     let descriptions = read(None).iter().map(|(metric, _)| metric.description()).collect();
     peat_gateway_metrics::register(registry, Process { descriptions, start_time: start_time() });
 }

@@ -14,21 +14,13 @@ use aws_sdk_kms::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_kms::operation::decrypt::DecryptError;
 use aws_sdk_kms::primitives::Blob;
 use aws_sdk_kms::types::DataKeySpec;
-use aws_smithy_http_client::Connector;
-use aws_smithy_http_client::proxy::ProxyConfig;
-use aws_smithy_http_client::tls::{self, rustls_provider::CryptoMode};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use peat_gateway_crypto::internal::tls::{BACKEND, Backend};
 use peat_gateway_host::causes::chain;
-use peat_gateway_host::environment::{Environment, Process};
 use peat_gateway_host::internal::summarize;
-use peat_gateway_net::internal::aws_ca_bundle;
-use peat_gateway_net::proxy;
 use tokio::sync::OnceCell;
 use zeroize::Zeroizing;
 
 use super::Binding;
+use super::aws_http;
 use super::cache::DataKey;
 use super::provider_error::ProviderError;
 
@@ -155,43 +147,11 @@ impl KmsKey {
 
 /// Returns the AWS SDK's configuration for this node, with its default credential chain and the environment's proxy.
 pub async fn aws_config(region: String) -> aws_config::SdkConfig {
-    let provider = tls::Provider::Rustls(match BACKEND {
-        Backend::Ring => CryptoMode::Ring,
-    });
-    let proxy = proxy();
-    let trust = trust();
-    let http =
-        aws_smithy_http_client::Builder::new().build_with_connector_fn(move |settings, _| {
-            let mut connector = Connector::builder().proxy_config(proxy.clone());
-            connector.set_connector_settings(settings.cloned());
-            connector.tls_provider(provider.clone()).tls_context(trust.clone()).build()
-        });
     aws_config::defaults(BehaviorVersion::latest())
-        .http_client(http)
+        .http_client(aws_http::client())
         .region(Region::new(region))
         .load()
         .await
-}
-
-/// Returns the system trust store together with `AWS_CA_BUNDLE`, which the SDK doesn't read.
-fn trust() -> tls::TlsContext {
-    let bundle = aws_ca_bundle().inspect_err(|error| tracing::warn!("{error}")).unwrap_or_default();
-    let store = bundle.iter().fold(tls::TrustStore::default(), |store, certificate| {
-        let encoded = STANDARD.encode(certificate);
-        store.with_pem_certificate(format!(
-            "-----BEGIN CERTIFICATE-----\n{encoded}\n-----END CERTIFICATE-----\n"
-        ))
-    });
-    tls::TlsContext::builder().with_trust_store(store).build().unwrap_or_default()
-}
-
-/// Returns the environment's proxy for HTTPS. Malformed variables are reported by `config check`.
-fn proxy() -> ProxyConfig {
-    let named = proxy::for_https(&Process.variables()).ok().flatten();
-    let config = named.and_then(|(url, direct)| {
-        ProxyConfig::https(url.as_str()).ok().map(|config| config.no_proxy(direct))
-    });
-    config.unwrap_or_else(ProxyConfig::disabled)
 }
 
 fn context(binding: &Binding<'_>) -> HashMap<String, String> {

@@ -23,6 +23,8 @@
 //! * [`prefetch`]: prefetches the data keys that a new leader needs.
 
 #[cfg(feature = "aws-kms")]
+mod aws_http;
+#[cfg(feature = "aws-kms")]
 mod aws_identity;
 #[cfg_attr(
     not(any(feature = "vault", feature = "aws-kms")),

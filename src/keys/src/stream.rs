@@ -1,17 +1,24 @@
 //! Encryption of a backup, which is too large for an envelope.
 //!
 //! ```text
-//!   "PBAK" │ 1 │ seal domain (16) │ u16 LE n │ envelope of the stream key (n) │ chunk │ chunk │ … │ last chunk
+//!   "PBAK" │ form │ seal domain (16) │ u16 LE n │ envelope of the stream key (n) │ chunk │ chunk │ … │ last chunk
 //!
-//!   chunk = AES-256-GCM(stream key, 64 KiB) │ tag (16)        nonce = 0 (3) │ u64 BE chunk number │ is last (1)
+//!   position = 0 (3) │ u64 BE chunk number │ is last (1)
+//!   form 1: chunk =              AES-256-GCM(stream key, 64 KiB) │ tag (16)    nonce = position, context = "PBAK"
+//!   form 2: chunk = nonce (12) │ AES-256-GCM(stream key, 64 KiB) │ tag (16)    context = "PBAK" │ 2 │ position
 //! ```
 //!
 //! This is the STREAM construction. Only the last chunk is shorter than 64 KiB, and it may be empty. Decryption fails if
 //! chunks are changed, reordered, dropped or appended. Every stream has its own key.
+//!
+//! Form 2 is written since cluster version 11, because the FIPS module approves only nonces that it has chosen. Its limit
+//! of 2³² chunks is 256 TiB.
 
 use std::io::{self, Read, Write};
 
 use peat_gateway_crypto::internal::{aead, random};
+use peat_gateway_state::command::FIRST_VERSION;
+use peat_gateway_state::internal::APPROVED_FORMS_FROM;
 use zeroize::Zeroizing;
 
 use super::envelope::{KEY_BYTES, NONCE_BYTES, TAG_BYTES};
@@ -19,14 +26,24 @@ use super::{Binding, KeyError, Keyring, SecretKind};
 
 /// The first bytes of an encrypted stream.
 pub const MAGIC: &[u8; 4] = b"PBAK";
-const VERSION: u8 = 1;
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// The key of one stream.
-pub struct StreamKey(Zeroizing<[u8; KEY_BYTES]>);
+pub struct StreamKey {
+    bytes: Zeroizing<[u8; KEY_BYTES]>,
+    form: Form,
+}
+
+/// How a chunk gets its nonce. The value is the stream's fifth byte.
+#[derive(Clone, Copy)]
+enum Form {
+    CounterNonces = 1,
+    StoredNonces = 2,
+}
 
 /// The start of a stream, which has its key in an envelope.
 pub struct Header {
+    form: Form,
     seal_domain: [u8; 16],
     envelope: Vec<u8>,
 }
@@ -37,7 +54,7 @@ fn binding(seal_domain: [u8; 16]) -> Binding<'static> {
 }
 
 impl Header {
-    /// Generates a stream's key, and encrypts it with the keyring's active key.
+    /// Generates a stream's key, and encrypts it with the keyring's active key. Every release can read the stream.
     ///
     /// # Errors
     /// `Unavailable` if the provider or the random number generator fails.
@@ -45,11 +62,25 @@ impl Header {
         keyring: &Keyring,
         seal_domain: [u8; 16],
     ) -> Result<(Self, StreamKey), KeyError> {
+        Self::generate_for(FIRST_VERSION, keyring, seal_domain).await
+    }
+
+    /// Like [`Header::generate`], in the newest form that all members of a cluster with this version can read.
+    ///
+    /// # Errors
+    /// Same as [`Header::generate`].
+    pub async fn generate_for(
+        cluster_version: u16,
+        keyring: &Keyring,
+        seal_domain: [u8; 16],
+    ) -> Result<(Self, StreamKey), KeyError> {
+        let is_approved = cluster_version >= APPROVED_FORMS_FROM;
+        let form = if is_approved { Form::StoredNonces } else { Form::CounterNonces };
         let mut key = Zeroizing::new([0; KEY_BYTES]);
         random::fill(key.as_mut_slice())
             .map_err(|error| KeyError::Unavailable(error.to_string()))?;
         let envelope = keyring.seal(&binding(seal_domain), key.as_slice()).await?;
-        Ok((Self { seal_domain, envelope }, StreamKey(key)))
+        Ok((Self { form, seal_domain, envelope }, StreamKey { bytes: key, form }))
     }
 
     /// Reads the header from the start of a stream.
@@ -63,14 +94,15 @@ impl Header {
         for field in [start.as_mut_slice(), &mut seal_domain, &mut length] {
             from.read_exact(field).map_err(explain_end)?;
         }
-        match start.strip_prefix(MAGIC) {
-            Some([VERSION]) => {}
+        let form = match start.strip_prefix(MAGIC) {
+            Some([1]) => Form::CounterNonces,
+            Some([2]) => Form::StoredNonces,
             Some(_) => return Err(invalid("its encryption format is newer than this build")),
             None => return Err(invalid("it is not an encrypted backup")),
-        }
+        };
         let mut envelope = vec![0; u16::from_le_bytes(length).into()];
         from.read_exact(&mut envelope).map_err(explain_end)?;
-        Ok(Self { seal_domain, envelope })
+        Ok(Self { form, seal_domain, envelope })
     }
 
     /// Decrypts the stream's key.
@@ -89,11 +121,12 @@ impl Header {
             }
             other => other,
         })?;
-        super::local::data_key(Some(opened)).map(StreamKey).map_err(|fault| KeyError::Refused {
+        let bytes = super::local::data_key(Some(opened)).map_err(|fault| KeyError::Refused {
             kind: KIND,
             record: "backup".to_owned(),
             reason: fault.to_string(),
-        })
+        })?;
+        Ok(StreamKey { bytes, form: self.form })
     }
 }
 
@@ -105,9 +138,48 @@ fn explain_end(error: io::Error) -> io::Error {
     if error.kind() == io::ErrorKind::UnexpectedEof { invalid("it is truncated") } else { error }
 }
 
-fn nonce(number: u64, is_last: bool) -> [u8; NONCE_BYTES] {
-    let [_, _, _, _, nonce @ ..] = (u128::from(number) << 8 | u128::from(is_last)).to_be_bytes();
-    nonce
+/// What ties a chunk to its place in the stream.
+type Position = [u8; NONCE_BYTES];
+
+fn position(number: u64, is_last: bool) -> Position {
+    let [_, _, _, _, position @ ..] = (u128::from(number) << 8 | u128::from(is_last)).to_be_bytes();
+    position
+}
+
+impl StreamKey {
+    /// Returns the stored size of every chunk but the last.
+    fn full_chunk_bytes(&self) -> usize {
+        match self.form {
+            Form::CounterNonces => CHUNK_BYTES + TAG_BYTES,
+            Form::StoredNonces => NONCE_BYTES + CHUNK_BYTES + TAG_BYTES,
+        }
+    }
+
+    fn encrypt(&self, position: &Position, chunk: &[u8]) -> Result<Vec<u8>, random::Error> {
+        match self.form {
+            Form::CounterNonces => {
+                Ok(aead::encrypt_with_counter_nonce(&self.bytes, position, chunk, MAGIC))
+            }
+            Form::StoredNonces => {
+                let encrypted = aead::encrypt(&self.bytes, chunk, &self.context(position))?;
+                Ok([encrypted.nonce.as_slice(), &encrypted.ciphertext].concat())
+            }
+        }
+    }
+
+    fn decrypt(&self, position: &Position, stored: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+        match self.form {
+            Form::CounterNonces => aead::decrypt(&self.bytes, position, stored, MAGIC),
+            Form::StoredNonces => {
+                let (nonce, ciphertext) = stored.split_first_chunk()?;
+                aead::decrypt(&self.bytes, nonce, ciphertext, &self.context(position))
+            }
+        }
+    }
+
+    fn context(&self, position: &Position) -> Vec<u8> {
+        [MAGIC.as_slice(), &[self.form as u8], position].concat()
+    }
 }
 
 /// Encrypts what is written to it. The stream is invalid until [`Encryptor::finish`].
@@ -126,8 +198,14 @@ impl<W: Write> Encryptor<W> {
     pub fn new(mut to: W, header: &Header, key: StreamKey) -> io::Result<Self> {
         let length = u16::try_from(header.envelope.len()).map_err(io::Error::other)?.to_le_bytes();
         to.write_all(
-            &[MAGIC.as_slice(), &[VERSION], &header.seal_domain, &length, &header.envelope]
-                .concat(),
+            &[
+                MAGIC.as_slice(),
+                &[header.form as u8],
+                &header.seal_domain,
+                &length,
+                &header.envelope,
+            ]
+            .concat(),
         )?;
         Ok(Self { to, key, chunk: Vec::with_capacity(CHUNK_BYTES), number: 0 })
     }
@@ -141,8 +219,9 @@ impl<W: Write> Encryptor<W> {
     }
 
     fn write_chunk(&mut self) -> io::Result<()> {
-        let nonce = nonce(self.number, self.chunk.len() < CHUNK_BYTES);
-        let encrypted = aead::encrypt_with_counter_nonce(&self.key.0, &nonce, &self.chunk, MAGIC);
+        let position = position(self.number, self.chunk.len() < CHUNK_BYTES);
+        let encrypted = self.key.encrypt(&position, &self.chunk);
+        let encrypted = encrypted.map_err(|error| io::Error::other(error.to_string()))?;
         self.number += 1;
         self.chunk.clear();
         self.to.write_all(&encrypted)
@@ -183,14 +262,14 @@ impl<R: Read> Decryptor<R> {
 
 impl<R: Read> Read for Decryptor<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        const FULL: usize = CHUNK_BYTES + TAG_BYTES;
         let count = self.chunk.read(into)?;
         let Some(number) = self.next.filter(|_| count == 0 && !into.is_empty()) else {
             return Ok(count);
         };
-        let mut encrypted = Vec::with_capacity(FULL);
-        let is_last = self.from.by_ref().take(FULL as u64).read_to_end(&mut encrypted)? < FULL;
-        let chunk = aead::decrypt(&self.key.0, &nonce(number, is_last), &encrypted, MAGIC);
+        let full = self.key.full_chunk_bytes();
+        let mut encrypted = Vec::with_capacity(full);
+        let is_last = self.from.by_ref().take(full as u64).read_to_end(&mut encrypted)? < full;
+        let chunk = self.key.decrypt(&position(number, is_last), &encrypted);
         self.chunk = io::Cursor::new(chunk.ok_or_else(|| invalid("it is corrupt or truncated"))?);
         self.next = (!is_last).then_some(number + 1);
         self.chunk.read(into)
@@ -202,8 +281,8 @@ mod tests {
     use super::*;
     use crate::Kek;
 
-    async fn encrypted(keyring: &Keyring, content: &[u8]) -> Vec<u8> {
-        let (header, key) = Header::generate(keyring, [3; 16]).await.unwrap();
+    async fn encrypted(version: u16, keyring: &Keyring, content: &[u8]) -> Vec<u8> {
+        let (header, key) = Header::generate_for(version, keyring, [3; 16]).await.unwrap();
         let mut stream = Vec::new();
         let mut encryptor = Encryptor::new(&mut stream, &header, key).unwrap();
         content.chunks(10_007).for_each(|part| encryptor.write_all(part).unwrap());
@@ -221,24 +300,31 @@ mod tests {
     async fn stream_decrypts_only_unchanged_and_with_its_key() {
         let [keyring, other] = [1, 2].map(|byte| Keyring::local(Kek::from_bytes(&[byte; 32])));
         let mut random = fastrand::Rng::with_seed(56);
-        for length in [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, 2 * CHUNK_BYTES + 1] {
+        let lengths = [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, 2 * CHUNK_BYTES + 1];
+        let forms = [(10, 1, TAG_BYTES), (11, 2, NONCE_BYTES + TAG_BYTES)];
+        let cases = forms.into_iter().flat_map(|form| lengths.map(|length| (form, length)));
+        for ((version, form, overhead), length) in cases {
             let content = vec![b'x'; length];
-            let stream = encrypted(&keyring, &content).await;
+            let stream = encrypted(version, &keyring, &content).await;
+            assert_eq!(stream[MAGIC.len()], form);
             assert!(!stream.windows(8).any(|window| window == b"xxxxxxxx"));
             assert!(decrypted(&keyring, &stream).await == Some(content));
             assert!(decrypted(&other, &stream).await.is_none());
 
-            let last_chunk = stream.len() - length % CHUNK_BYTES - TAG_BYTES;
+            let last_chunk = stream.len() - length % CHUNK_BYTES - overhead;
             let mut changed = vec![stream[..last_chunk].to_vec(), [&stream[..], b"x"].concat()];
+            let mut other_form = stream.clone();
+            other_form[MAGIC.len()] = 3 - form;
+            changed.push(other_form);
             for _ in 0..8 {
                 let at = random.usize(..stream.len());
                 let mut flipped = stream.clone();
                 flipped[at] ^= 1 << random.u8(..8);
                 changed.extend([flipped, stream[..at].to_vec()]);
             }
-            if let Some(first) = last_chunk.checked_sub(2 * (CHUNK_BYTES + TAG_BYTES)) {
+            if let Some(first) = last_chunk.checked_sub(2 * (CHUNK_BYTES + overhead)) {
                 let mut swapped = stream.clone();
-                swapped[first..last_chunk].rotate_left(CHUNK_BYTES + TAG_BYTES);
+                swapped[first..last_chunk].rotate_left(CHUNK_BYTES + overhead);
                 changed.push(swapped);
             }
             for (case, stream) in changed.iter().enumerate() {

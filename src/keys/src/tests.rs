@@ -173,12 +173,14 @@ fn ring(keks: &[u8]) -> Keyring {
 }
 
 #[tokio::test]
-async fn rewrap_with_another_key_preserves_the_ciphertext() {
+async fn rewrap_with_another_key_replaces_the_data_key_only_in_the_fips_build() {
     let old = ring(&[1]).seal(&binding(), SECRET).await.unwrap();
     let moving = ring(&[2, 1]);
     let new = moving.rewrap(&binding(), &old).await.unwrap().expect("it is under the old key");
     let [before, after] = [&old, &new].map(|sealed| Envelope::parse(sealed).unwrap());
-    assert_eq!((after.ciphertext, after.nonce), (before.ciphertext, before.nonce));
+    let is_kept = !cfg!(feature = "fips");
+    assert_eq!(after.commitment == before.commitment, is_kept);
+    assert_eq!((after.ciphertext, after.nonce) == (before.ciphertext, before.nonce), is_kept);
     assert_eq!(ring(&[2]).open(&binding(), &new).await.unwrap().as_slice(), SECRET);
     assert!(ring(&[1]).open(&binding(), &new).await.is_err());
     // During a rotation, old envelopes still decrypt and new envelopes aren't rewrapped again.

@@ -10,6 +10,7 @@
 //! addresses.
 
 pub mod allow_list;
+mod aws_fips;
 mod aws_trust;
 pub mod guard;
 pub mod proxy;
@@ -19,6 +20,7 @@ pub mod trust;
 
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 pub mod internal {
+    pub use super::aws_fips::{DottedBucket, s3_fips_url};
     pub use super::aws_trust::{AwsBundleError, aws_authorities, aws_ca_bundle};
     pub use super::route::proxy_for;
 }

@@ -44,7 +44,7 @@ fn devices_enroll_with_provider_credentials_according_to_the_rules() {
         tokens::a_renewal_keeps_the_rules_validity(&fixture).await;
         oauth::a_person_approves_a_device_code(&fixture).await;
         credentials::a_certificate_enrolls_one_device_of_its_holder(&fixture).await;
-        if cfg!(feature = "saml") {
+        if cfg!(feature = "saml-protocol") {
             credentials::an_assertion_enrolls_once_however_it_is_encoded(&fixture).await;
         }
         tokens::one_token_enrolls_one_device_in_the_whole_cluster(&mut fixture).await;

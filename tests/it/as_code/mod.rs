@@ -10,7 +10,7 @@ mod ports;
 mod round_trip;
 #[cfg(feature = "oidc")]
 mod secrets;
-#[cfg(feature = "full")]
+#[cfg(any(feature = "full", feature = "fips"))]
 mod settings;
 mod spellings;
 mod warnings;

@@ -70,7 +70,7 @@ const EXCEPTIONS: &[Exception] = &[
     Exception {
         libraries: &["jsonwebtoken", "openidconnect", "saml-rs"],
         users: Some(&["identity"]),
-        reason: "they parse keys, compute PKCE challenges and verify XML signatures",
+        reason: "they parse keys and verify XML signatures",
     },
     Exception {
         libraries: &["rcgen"],
@@ -94,6 +94,11 @@ const EXCEPTIONS: &[Exception] = &[
         reason: "they sign requests with the library that their features select",
     },
     Exception {
+        libraries: &["aws-lc-fips-sys"],
+        users: Some(&["peat-gateway"]),
+        reason: "its build script needs the module's headers, to restrict librdkafka's TLS",
+    },
+    Exception {
         libraries: &["ring"],
         users: Some(&["bench"]),
         reason: "the benchmark's mock identity provider signs tokens, which the gateway never does",
@@ -109,7 +114,8 @@ const RESTRICTED_CODE: &[(&str, &[&str], &str)] = &[
     ("install_default", &[], "use `tls::install_provider`"),
     ("presets::Minimal", &[], "use `presets::Empty` with `tls::mesh_provider`"),
     ("presets::N0", &[], "use `presets::Empty` with `tls::mesh_provider`"),
-    ("CryptoMode", &["src/keys/src/kms.rs"], "use `aws_config`, which follows `tls::BACKEND`"),
+    ("CryptoMode", &["src/keys/src/aws_http/standard.rs"], "use `aws_config`"),
+    ("PkceCodeChallenge", &[], "use `oidc::pkce`"),
     ("SecretKey::generate", &[], "use `random::fill`"),
     (".verifying_key()", &[], "use `released_key::public_key`"),
     (".verify_strict(", &[], "use `ed25519::verify`"),

@@ -1,6 +1,7 @@
 //! `docs/reference/cryptography.md` and the exception for `rsa` in `.cargo/deny.toml` stay true.
 
 mod boundary;
+mod fips_exceptions;
 
 use std::collections::BTreeSet;
 use std::process::Command;

@@ -176,7 +176,9 @@ fn every_kind_of_sink_verifies_its_server_signs_in_and_never_shows_its_credentia
         let mut output =
             exercise_sink(&fixture, &authority, &webhook, logins.map(|login| login.to_string()))
                 .await;
-        for kind in Kind::ALL {
+        // The FIPS build rejects Postgres passwords. `fips::conversion` connects with only a certificate.
+        let takes_passwords = |kind: &Kind| *kind != Kind::Postgres || !cfg!(feature = "fips");
+        for kind in Kind::ALL.into_iter().filter(takes_passwords) {
             let Some((_server, sinks)) = start(kind, &authority).await else { continue };
             for sink in sinks {
                 let logins = [PASSWORD, WRONG_PASSWORD]
@@ -185,13 +187,10 @@ fn every_kind_of_sink_verifies_its_server_signs_in_and_never_shows_its_credentia
             }
         }
         assert_eq!(fixture.sink("list").json(), json!([]), "a sink whose test failed was saved");
-        output += &fixture
-            .sink(&format!(
-                "create --postgres postgres://peat:{PASSWORD}@127.0.0.1:{}/d",
-                ports::free()
-            ))
-            .json()
-            .to_string();
+        if takes_passwords(&Kind::Postgres) {
+            let url = format!("postgres://peat:{PASSWORD}@127.0.0.1:{}/d", ports::free());
+            output += &fixture.sink(&format!("create --postgres {url}")).json().to_string();
+        }
         output += &std::fs::read_to_string(&fixture.cluster.nodes[0].log).expect("the log");
         assert!(!output.contains("c4nary") && !output.contains("PRIVATE KEY"), "{output}");
     });

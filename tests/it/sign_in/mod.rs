@@ -8,12 +8,12 @@ mod cards;
 mod command_line;
 mod controls;
 mod dex;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod keycloak;
 mod lifecycle;
 mod private_ca;
 mod providers;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod saml;
 mod tokens;
 mod vendors;

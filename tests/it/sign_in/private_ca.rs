@@ -56,7 +56,7 @@ fn health_reports_providers_until_they_can_be_reached_and_trusted() {
         let api = cluster.any();
         api.create("/orgs", &json!({"org_id": "acme", "display_name": "Acme"})).await;
         let mut providers = vec![json!({"idp_id": "corp", "issuer_url": issuer, "client_id": "a"})];
-        if cfg!(feature = "saml") {
+        if cfg!(feature = "saml-protocol") {
             let metadata_url = format!("{issuer}/keys");
             providers.push(json!({"idp_id": "saml", "kind": "saml", "metadata_url": metadata_url}));
         }

@@ -35,7 +35,7 @@ impl TestCa {
     }
 
     /// Returns a CRL that revokes nothing, as PEM.
-    #[cfg(feature = "full")]
+    #[cfg(any(feature = "full", feature = "fips"))]
     pub fn empty_crl(&self) -> String {
         let params = rcgen::CertificateRevocationListParams {
             this_update: rcgen::date_time_ymd(2020, 1, 1),

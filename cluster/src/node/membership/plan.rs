@@ -108,6 +108,7 @@ impl Members<'_> {
         })?;
         self.check_new_member(context, found.node_id)?;
         self.check_version(&found)?;
+        self.check_fips(&found)?;
         let own = self
             .core
             .cluster_id()
@@ -136,7 +137,8 @@ impl Members<'_> {
             return Ok(Err(joining.node_id));
         }
         self.check_new_member(context, joining.node_id)?;
-        self.check_reachable(&joining).await?;
+        let found = self.check_reachable(&joining).await?;
+        self.check_fips(&found)?;
         Ok(Ok(adding(joining.node_id, joining.member)))
     }
 

@@ -1,6 +1,7 @@
 //! The checks that a node must pass to become a member or change its address.
 
 use peat_gateway_state::ids::NodeId;
+use peat_gateway_state::internal::requires_fips;
 use peat_gateway_state::outcome::{Rejection, RejectionKind, code as state_code};
 use peat_gateway_state::query;
 
@@ -37,6 +38,19 @@ impl Members<'_> {
         })
     }
 
+    /// Rejects a new member with the standard build, if the cluster requires the FIPS build.
+    pub(super) fn check_fips(&self, found: &IdentifiedNode) -> Result<(), ChangeResult> {
+        let is_required = requires_fips(&self.core.store.view());
+        if found.is_fips || !is_required.map_err(|error| ChangeResult::Nothing(chain(&error)))? {
+            return Ok(());
+        }
+        let detail = format!(
+            "could not add the node at {}: the cluster requires the FIPS build; install it on that node",
+            found.address
+        );
+        Err(rejected(RejectionKind::Conflict, code::UNSUPPORTED_VERSION, detail))
+    }
+
     pub(super) fn check_not_removed(&self, node: u64) -> Result<(), ChangeResult> {
         let removed = query::removed_node(&self.core.store.view(), NodeId(node));
         match removed.map_err(|error| ChangeResult::Nothing(chain(&error)))? {
@@ -54,11 +68,14 @@ impl Members<'_> {
     }
 
     /// Rejects a node that isn't reachable at its advertised address.
-    pub(super) async fn check_reachable(&self, node: &Announcement) -> Result<(), ChangeResult> {
+    pub(super) async fn check_reachable(
+        &self,
+        node: &Announcement,
+    ) -> Result<IdentifiedNode, ChangeResult> {
         let address = &node.member.peer_address;
         let reason = match self.handshakes.identify(address).await {
             Ok(found) if found.node_id == node.node_id && found.boot_id == node.boot_id => {
-                return self.check_version(&found);
+                return self.check_version(&found).map(|()| found);
             }
             Ok(found) if found.node_id == node.node_id => {
                 return Err(duplicate(node.node_id, address));

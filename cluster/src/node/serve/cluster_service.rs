@@ -9,9 +9,10 @@ use tonic::{Request, Response, Status, Streaming};
 use super::proposals::{self, ProposalResponses};
 use super::read_index::{self, ResponseStream};
 use crate::blocking::blocking;
+use crate::build_version::build_version;
 use crate::causes::chain;
 use crate::evidence::ShortClusterId;
-use crate::node::handshake::IGNORED_CLUSTERS;
+use crate::node::handshake::{BUILD_VERSION, IGNORED_CLUSTERS};
 use crate::node::membership::message;
 use crate::node::monitor::{clock, consistency};
 use crate::node::other_clusters::{check_may_create, consent, describe_wait};
@@ -21,7 +22,7 @@ use crate::node::{raise, status};
 use crate::raft::Member;
 use crate::transport::admission::{Admission, out_of_service};
 use crate::transport::peer_acks::ack_to_stored;
-use crate::transport::token::{TokenKey, proves};
+use crate::transport::token::{Claim, TokenKey};
 use crate::wire::stored::member_to_stored;
 use crate::wire::versions::versions_to_wire;
 
@@ -39,18 +40,20 @@ impl Cluster for ClusterService {
         &self,
         request: Request<proto::IdentifyRequest>,
     ) -> Result<Response<proto::IdentifyResponse>, Status> {
-        let request = request.into_inner();
-        if !proves(&self.token.identify(&request.challenge), &request.token_proof) {
+        let (metadata, _, request) = request.into_parts();
+        let challenge = request.challenge.as_ref();
+        if !self.token.verify(Claim::Identify { challenge }, &metadata, &request.token_proof) {
             return Err(wrong_token());
         }
         let identity = &self.parts.core.identity;
         let member = &self.parts.core.member;
-        let proof = self.token.identified(&request.challenge, identity.node_id());
+        let (metadata, token_proof) =
+            self.token.prove(Claim::Identified { challenge, node_id: identity.node_id() });
         let mut response = Response::new(proto::IdentifyResponse {
             node_id: identity.node_id(),
             cluster_id: identity.cluster_id().map(|id| id.to_vec().into()).unwrap_or_default(),
             member: Some(member_to_stored(identity.node_id(), member)),
-            token_proof: proof.as_bytes().to_vec().into(),
+            token_proof,
             versions: Some(versions_to_wire(status::own_versions(&self.parts.core))),
             members: self
                 .parts
@@ -66,6 +69,10 @@ impl Cluster for ClusterService {
                 .collect(),
             boot_id: self.parts.core.boot_id,
         });
+        *response.metadata_mut() = metadata;
+        response
+            .metadata_mut()
+            .insert(BUILD_VERSION, build_version().parse().expect("a version is ASCII"));
         let ignored = ShortClusterId::list(&consent::shared(&self.parts.core)).parse();
         response.metadata_mut().insert(IGNORED_CLUSTERS, ignored.expect("IDs are ASCII"));
         Ok(response)
@@ -75,8 +82,9 @@ impl Cluster for ClusterService {
         &self,
         request: Request<proto::AdoptRequest>,
     ) -> Result<Response<proto::AdoptResponse>, Status> {
-        let request = request.into_inner();
-        if !proves(&self.token.adopt(&request.cluster_id, request.node_id), &request.token_proof) {
+        let (metadata, _, request) = request.into_parts();
+        let claim = Claim::Adopt { cluster_id: &request.cluster_id, node_id: request.node_id };
+        if !self.token.verify(claim, &metadata, &request.token_proof) {
             return Err(wrong_token());
         }
         let identity = self.parts.core.identity.clone();
@@ -174,14 +182,15 @@ impl Cluster for ClusterService {
         request: Request<proto::JoinRequest>,
     ) -> Result<Response<proto::MembershipResponse>, Status> {
         let source = request.remote_addr().map(|address| address.ip().to_canonical().to_string());
-        let request = request.into_inner();
+        let (metadata, _, request) = request.into_parts();
         let joining = message::announcement_from_wire(request.member, request.boot_id)
             .map_err(Status::invalid_argument)?;
-        let address = &joining.member.peer_address;
-        if !proves(
-            &self.token.join(&request.cluster_id, joining.node_id, address),
-            &request.token_proof,
-        ) {
+        let claim = Claim::Join {
+            cluster_id: &request.cluster_id,
+            node_id: joining.node_id,
+            peer_address: &joining.member.peer_address,
+        };
+        if !self.token.verify(claim, &metadata, &request.token_proof) {
             return Err(wrong_token());
         }
         let own = self.parts.core.cluster_id().map(|id| id.to_vec()).unwrap_or_default();

@@ -19,6 +19,14 @@ pub fn security_settings(reader: &dyn Reader) -> Result<BTreeMap<String, String>
     Ok(record(reader, Space::Cluster, &OwnedRow::SecuritySettings.key(None))?.unwrap_or_default())
 }
 
+/// Whether every member must run the FIPS build.
+///
+/// # Errors
+/// The state can't be read.
+pub fn requires_fips(reader: &dyn Reader) -> Result<bool, ReadError> {
+    Ok(security_settings(reader)?.get("require_fips").is_some_and(|value| value == "true"))
+}
+
 /// Returns the ID by which a client accepts a sign-in notice. Another text has another ID.
 pub fn notice_id(text: &str) -> String {
     let mut id = sha256([text.as_bytes()]).to_string();

@@ -122,7 +122,7 @@ pub struct NodeView {
     pub last_contact_ms: Option<u64>,
     /// Hash of the node's state at `applied_index`, hexadecimal; null while it is down.
     pub state_hash: Option<String>,
-    /// The build that the node runs; empty while it is down.
+    /// The build that the node runs, which ends with `+fips` for the FIPS build; empty while it is down.
     pub build_version: String,
     /// The oldest and the newest cluster version that the node's build supports; null while the
     /// node is down.

@@ -8,8 +8,8 @@ use utoipa::ToSchema;
 use super::formation_settings::decode_stored;
 use crate::SignInMethod;
 
-/// The idle timeouts, the sign-in notice and the classification banner. Null stands for the default. An update keeps the
-/// omitted ones, and requires cluster version 11.
+/// The idle timeouts, the sign-in notice, the classification banner and the FIPS requirement. Null stands for the
+/// default. An update keeps the omitted ones, and requires cluster version 11.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 #[non_exhaustive]
@@ -27,6 +27,8 @@ pub struct SecuritySettings {
     pub banner_text: Option<String>,
     /// The banner's background color, as `#rrggbb`. Default: gray.
     pub banner_color: Option<String>,
+    /// Whether only nodes with the FIPS build may join. Can be set to true only while every member runs that build.
+    pub require_fips: Option<bool>,
 }
 
 impl SecuritySettings {

@@ -234,9 +234,9 @@ impl Providers {
     ) -> Result<PutProvider, Error> {
         super::version::check(self.store.cluster_version(), &definition.protocol)?;
         let secret = secret.map(Secret::expose);
-        #[cfg(feature = "saml")]
+        #[cfg(feature = "saml-protocol")]
         let keys = Box::pin(self.changed_saml_keys(before, definition)).await?;
-        #[cfg(feature = "saml")]
+        #[cfg(feature = "saml-protocol")]
         let secret = keys.as_deref().map(String::as_str).or(secret);
         let mut sealed = None;
         if let Some(secret) = secret {

@@ -18,14 +18,14 @@ mod definition;
 mod groups;
 mod logout;
 mod manage;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod metadata_refresh;
 mod network;
 mod new_session;
 mod proof;
 mod response;
 mod revalidation;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod saml;
 mod session_secret;
 mod sign_in;
@@ -82,11 +82,14 @@ pub struct Providers {
     keyring: Keyring,
     settings: Arc<Settings>,
     authenticator: Authenticator,
-    #[cfg_attr(not(feature = "saml"), expect(dead_code, reason = "only SAML uses the pool"))]
+    #[cfg_attr(
+        not(feature = "saml-protocol"),
+        expect(dead_code, reason = "only SAML uses the pool")
+    )]
     cpu_pool: CpuPool,
     cache: Arc<Cache>,
     crls: Arc<crls::CrlStores>,
-    #[cfg(feature = "saml")]
+    #[cfg(feature = "saml-protocol")]
     saml_fetches: Arc<saml::RecentFetches>,
 }
 
@@ -106,14 +109,14 @@ impl Providers {
             cpu_pool,
             cache: Arc::default(),
             crls: Arc::default(),
-            #[cfg(feature = "saml")]
+            #[cfg(feature = "saml-protocol")]
             saml_fetches: Arc::default(),
         }
     }
 
     /// Keeps the metadata of SAML providers up to date. Runs on the leader until it is dropped.
     pub async fn refresh_metadata(self) {
-        #[cfg(feature = "saml")]
+        #[cfg(feature = "saml-protocol")]
         metadata_refresh::run(&self).await;
     }
 

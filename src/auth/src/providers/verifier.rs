@@ -18,7 +18,7 @@ use peat_gateway_state::record::Provider;
 use zeroize::Zeroizing;
 
 use super::definition::invalid_setting;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 use super::saml;
 use super::{Proof, Protocol, ProviderResponse, Providers};
 use crate::{Error, Kind};
@@ -27,7 +27,7 @@ use crate::{Error, Kind};
 pub(super) enum CredentialVerifier {
     #[cfg(feature = "oidc")]
     Oidc(Box<oidc::Checker>),
-    #[cfg(feature = "saml")]
+    #[cfg(feature = "saml-protocol")]
     Saml(Box<saml::Verifier>),
     Certificate(Box<certificate::Checker>),
 }
@@ -46,7 +46,7 @@ impl CredentialVerifier {
             Protocol::Oidc(settings) => {
                 Ok(Self::Oidc(oidc::Checker::new(settings.clone(), secret, fetcher).into()))
             }
-            #[cfg(feature = "saml")]
+            #[cfg(feature = "saml-protocol")]
             Protocol::Saml(settings) => {
                 let keys = secret.as_deref().map(String::as_str);
                 saml::Verifier::new(providers, name, settings, keys, fetcher)
@@ -57,7 +57,7 @@ impl CredentialVerifier {
                     .map(|verifier| Self::Certificate(verifier.into()))
                     .map_err(invalid_setting)
             }
-            #[cfg(not(all(feature = "oidc", feature = "saml")))]
+            #[cfg(not(all(feature = "oidc", feature = "saml-protocol")))]
             other => {
                 let why = peat_gateway_host::internal::missing_feature(other.kind().name());
                 Err(super::definition::invalid("kind", &why))
@@ -73,7 +73,7 @@ impl CredentialVerifier {
                 Some(token) => oidc.verify(token, unix_ms()).await?,
                 None => oidc.introspect(text, unix_ms()).await?,
             }),
-            #[cfg(feature = "saml")]
+            #[cfg(feature = "saml-protocol")]
             (Self::Saml(saml), Proof::Assertion(text)) => Box::pin(saml.verify(text, None)).await,
             (Self::Certificate(verifier), Proof::Certificate(chain)) => {
                 Ok(verifier.verify(chain, unix_ms()).await?)
@@ -85,7 +85,7 @@ impl CredentialVerifier {
     pub(super) fn certificate(&self) -> Result<&certificate::Checker, Error> {
         match self {
             Self::Certificate(checker) => Ok(checker),
-            #[cfg(any(feature = "oidc", feature = "saml"))]
+            #[cfg(any(feature = "oidc", feature = "saml-protocol"))]
             _ => Err(unsupported("CRLs")),
         }
     }
@@ -135,7 +135,7 @@ impl CredentialVerifier {
         match self {
             #[cfg(feature = "oidc")]
             Self::Oidc(oidc) => Ok(oidc.begin(attempt).await?),
-            #[cfg(feature = "saml")]
+            #[cfg(feature = "saml-protocol")]
             Self::Saml(saml) => Box::pin(saml.begin(attempt)).await,
             Self::Certificate(_) => Err(unsupported("a sign-in page")),
         }
@@ -157,7 +157,7 @@ impl CredentialVerifier {
                     unix_ms(),
                 )
                 .await?),
-            #[cfg(feature = "saml")]
+            #[cfg(feature = "saml-protocol")]
             Self::Saml(saml) => {
                 let verified = saml.verify(fields.required("SAMLResponse")?, Some(&attempt.nonce));
                 Ok((Box::pin(verified).await?, Tokens::default()))
@@ -210,7 +210,7 @@ impl CredentialVerifier {
 
     /// Returns the gateway's metadata as a SAML service provider.
     pub(super) fn metadata(&self) -> Result<String, Error> {
-        #[cfg(feature = "saml")]
+        #[cfg(feature = "saml-protocol")]
         if let Self::Saml(saml) = self {
             return Ok(saml.metadata());
         }
@@ -218,9 +218,12 @@ impl CredentialVerifier {
     }
 
     /// Returns the certificate of one of the gateway's SAML keys.
-    #[cfg_attr(not(feature = "saml"), allow(unused_variables, reason = "only SAML has such keys"))]
+    #[cfg_attr(
+        not(feature = "saml-protocol"),
+        allow(unused_variables, reason = "only SAML has such keys")
+    )]
     pub(super) fn saml_certificate(&self, key: Option<&str>) -> Option<String> {
-        #[cfg(feature = "saml")]
+        #[cfg(feature = "saml-protocol")]
         if let Self::Saml(saml) = self {
             return saml.certificate_pem(key);
         }
@@ -228,9 +231,12 @@ impl CredentialVerifier {
     }
 
     /// Returns a SAML request for the HTTP-POST binding.
-    #[cfg_attr(not(feature = "saml"), allow(unused_variables, reason = "only SAML has requests"))]
+    #[cfg_attr(
+        not(feature = "saml-protocol"),
+        allow(unused_variables, reason = "only SAML has requests")
+    )]
     pub(super) async fn saml_request_form(&self, id: &str) -> Result<RequestForm, Error> {
-        #[cfg(feature = "saml")]
+        #[cfg(feature = "saml-protocol")]
         if let Self::Saml(saml) = self {
             return Box::pin(saml.request_form(id)).await;
         }
@@ -238,9 +244,12 @@ impl CredentialVerifier {
     }
 
     /// Completes the verifier with what the provider's record holds besides its settings.
-    #[cfg_attr(not(feature = "saml"), allow(unused, reason = "only SAML stores what it fetches"))]
+    #[cfg_attr(
+        not(feature = "saml-protocol"),
+        allow(unused, reason = "only SAML stores what it fetches")
+    )]
     pub(super) fn with_record(mut self, record: &Provider) -> Result<Self, Error> {
-        #[cfg(feature = "saml")]
+        #[cfg(feature = "saml-protocol")]
         if let Self::Saml(saml) = &mut self {
             saml.load(record)?;
         }
@@ -251,7 +260,7 @@ impl CredentialVerifier {
         match self {
             #[cfg(feature = "oidc")]
             Self::Oidc(oidc) => oidc.check(callback_url).await,
-            #[cfg(feature = "saml")]
+            #[cfg(feature = "saml-protocol")]
             Self::Saml(saml) => Box::pin(saml.check()).await,
             Self::Certificate(verifier) => verifier.check(unix_ms()).await,
         }

@@ -11,7 +11,7 @@ use object_store::{ObjectMeta, ObjectStore as _, ObjectStoreExt as _};
 use peat_gateway_config::{BucketUrl, Environment as _, Process};
 use peat_gateway_host::internal::block_on;
 use peat_gateway_keys::AwsIdentity;
-use peat_gateway_net::internal::aws_authorities;
+use peat_gateway_net::internal::{aws_authorities, s3_fips_url};
 use peat_gateway_s3::internal::{self as s3, Bucket, Cause};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -44,6 +44,8 @@ impl Client {
         let region = region.unwrap_or_else(|| "us-east-1".to_owned());
         let endpoint =
             url.endpoint.clone().or_else(|| variable(["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]));
+        let fips_url = s3_fips_url(&url.bucket, &region, endpoint.as_deref());
+        let fips_url = fips_url.map_err(io::Error::other)?;
         let authorities = aws_authorities().map_err(io::Error::other)?;
         let http = peat_gateway_net::builder(authorities).map_err(io::Error::other)?;
         let http =
@@ -51,8 +53,8 @@ impl Client {
         let settings = s3::Settings {
             name: &url.bucket,
             region: &region,
-            endpoint: endpoint.as_deref(),
-            is_virtual_hosted: false,
+            endpoint: fips_url.as_deref().or(endpoint.as_deref()),
+            is_virtual_hosted: fips_url.is_some(),
             encryption: url.sse.as_deref(),
             kms_key_id: url.kms_key_id.as_deref(),
             retries: 3,

@@ -23,6 +23,7 @@ pub mod credentials;
 mod destination;
 mod event_log;
 pub(crate) mod file;
+mod fips;
 mod invalid;
 mod kafka;
 mod kind;

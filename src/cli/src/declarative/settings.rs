@@ -140,7 +140,7 @@ settings! {
     /// The cluster's settings. An omitted one is not managed.
     cluster: SettingsPatch, of Platform, PATCH PATCH "settings", Shape::Patch, Secrets::None, ["settings:update"; 2],
         json!({ "idempotency_retention_ms": null, "journal_retention_ms": null, "upgrade": null });
-    /// The idle timeouts of sessions, the sign-in notice and the classification banner.
+    /// The idle timeouts of sessions, the sign-in notice, the classification banner and the FIPS requirement.
     security: SecuritySettings, of Platform, PATCH PATCH "settings/security", Shape::Fields, Secrets::None,
         ["settings:update"; 2], SecuritySettings::default();
     /// Where the audit log is forwarded.

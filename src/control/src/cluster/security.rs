@@ -4,14 +4,19 @@ use peat_gateway_api_types::internal::{Strict, check_ranges};
 use peat_gateway_api_types::invisible_chars::has_invisible;
 use peat_gateway_api_types::query::NoticeQuery;
 use peat_gateway_api_types::{Banner, SecuritySettings, SignInNotice};
+use peat_gateway_cluster::NodeStatus;
+use peat_gateway_cluster::internal::is_fips_build;
 use peat_gateway_state::command::Extension;
-use peat_gateway_state::internal::{ChangeSecuritySettings, notice_id, security_settings};
+use peat_gateway_state::internal::{
+    ChangeSecuritySettings, notice_id, requires_fips, security_settings,
+};
 use peat_gateway_state::outcome::code;
 use serde::Deserialize as _;
 use serde_json::{Map, Value};
 
 use crate::access::{Operation, Resource, authorize};
 use crate::cluster::settings::ReplicatedSettings;
+use crate::cluster::status::MEMBERS_TIMEOUT;
 use crate::{Call, Error, Kind, Reply, Snapshot};
 
 /// Maximum length of the sign-in notice. A longer one is rejected.
@@ -42,12 +47,38 @@ impl ReplicatedSettings {
     ) -> Result<Reply<SecuritySettings>, Error> {
         authorize(&call.caller, Operation::UpdateSettings, Resource::Platform)?;
         validate(&patch)?;
+        if patch.get("require_fips") == Some(&Value::Bool(true)) {
+            self.check_members_run_fips(call).await?;
+        }
         let change =
             |(name, value): (String, Value)| (name, (!value.is_null()).then(|| value.to_string()));
         let command = ChangeSecuritySettings { changes: patch.into_iter().map(change).collect() };
         let command = Extension::ChangeSecuritySettings(command).into();
         let index = self.store.propose(call, command).await?.index;
         read(&self.store.read_since(index).await?)
+    }
+
+    /// Checks the members unless the requirement is already in force, so that applying the same settings again
+    /// works while one is down.
+    async fn check_members_run_fips(&self, call: &Call) -> Result<(), Error> {
+        if requires_fips(self.store.read(call).await?.reader())? {
+            return Ok(());
+        }
+        let members = self.cluster.members(MEMBERS_TIMEOUT).await;
+        let others = members.iter().filter(|member| !is_fips_build(&member.build_version));
+        let describe = |member: &NodeStatus| {
+            let state = if member.reachable { "runs the standard build" } else { "is down" };
+            format!("{} {state}", member.name)
+        };
+        let others = Vec::from_iter(others.map(describe));
+        if others.is_empty() {
+            return Ok(());
+        }
+        let detail = format!(
+            "require_fips needs every member to run the FIPS build, but {}; convert or remove those members first",
+            others.join(", and ")
+        );
+        Err(invalid("require_fips", detail))
     }
 
     /// Returns the classification banner, which anyone may see. Needs no quorum.

@@ -1,22 +1,25 @@
 //! Reads and updates the cluster settings.
 
+use std::sync::Arc;
+
 use peat_gateway_state::command::UpdateSettings;
 use peat_gateway_state::record::ClusterSettings;
 use peat_gateway_state::{Command, query};
 
 use crate::access::{Operation, Resource, authorize};
 use crate::store::Store;
-use crate::{Call, Error, Kind, Reply, Snapshot};
+use crate::{Call, Cluster, Error, Kind, Reply, Snapshot};
 
 /// Reads and updates the cluster settings.
 #[derive(Clone)]
 pub struct ReplicatedSettings {
     pub(crate) store: Store,
+    pub(super) cluster: Arc<dyn Cluster>,
 }
 
 impl ReplicatedSettings {
-    pub(crate) fn new(store: Store) -> Self {
-        Self { store }
+    pub(crate) fn new(store: Store, cluster: Arc<dyn Cluster>) -> Self {
+        Self { store, cluster }
     }
 
     /// Returns the cluster's settings.

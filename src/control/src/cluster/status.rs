@@ -12,7 +12,7 @@ use crate::store::Store;
 use crate::{Call, Cluster, Error, ProbeError, Reply};
 
 /// Timeout for members to respond. A member that doesn't is reported as down.
-const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The cluster's nodes and leader.
 #[derive(Clone, Debug)]

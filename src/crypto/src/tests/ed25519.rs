@@ -35,6 +35,17 @@ fn a_key_of_small_order_is_rejected() {
     assert!(!ed25519::verify(&neutral, MESSAGE, &signature));
 }
 
+/// The key's owner can make this signature, whose first half is the neutral element. Members of a cluster must agree
+/// on it, whichever build they run.
+#[test]
+fn a_signature_of_small_order_is_rejected() {
+    let signature = array(
+        "0100000000000000000000000000000000000000000000000000000000000000\
+         675d054595fa17cb6a44e3ada6ca385e55667e41a63fdab0ac22d10000354002",
+    );
+    assert!(!ed25519::verify(&array(PUBLIC_KEY), MESSAGE, &signature));
+}
+
 #[test]
 fn a_key_that_is_not_on_the_curve_is_rejected() {
     let mut key = [0; 32];

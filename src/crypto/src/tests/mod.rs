@@ -3,6 +3,14 @@
 #[cfg(feature = "ed25519")]
 mod ed25519;
 mod hashes;
+#[cfg(all(
+    feature = "fips",
+    feature = "ed25519",
+    feature = "secrets",
+    feature = "signatures",
+    feature = "tls"
+))]
+mod indicator;
 #[cfg(feature = "secrets")]
 mod secrets;
 #[cfg(feature = "signatures")]

@@ -2,20 +2,21 @@ use super::bytes;
 use crate::signature::{Curve, Hash, RsaPadding, RsaSigner, verify_curve, verify_rsa};
 use crate::streamed_signature::{PublicKey, Scheme, StreamedMessage};
 
-const MESSAGE: &[u8] = b"sample";
-const EXPONENT: &[u8] = &[1, 0, 1];
-const HASHES: [(Hash, &str); 3] =
+pub(super) const MESSAGE: &[u8] = b"sample";
+pub(super) const EXPONENT: &[u8] = &[1, 0, 1];
+pub(super) const HASHES: [(Hash, &str); 3] =
     [(Hash::Sha256, "sha256"), (Hash::Sha384, "sha384"), (Hash::Sha512, "sha512")];
 
-fn vector(name: &str) -> Vec<u8> {
+pub(super) fn vector(name: &str) -> Vec<u8> {
     let mut lines = include_str!("signatures.txt").lines();
     bytes(lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).unwrap())
 }
 
-fn streamed(scheme: Scheme, hash: Hash) -> StreamedMessage {
-    let mut message = StreamedMessage::new(scheme, hash);
+/// Whether `MESSAGE` verifies when it arrives in parts.
+pub(super) fn streamed(scheme: Scheme, hash: Hash, key: PublicKey<'_>, signature: &[u8]) -> bool {
+    let mut message = StreamedMessage::new(scheme, hash, &[key]);
     MESSAGE.chunks(4).for_each(|part| message.update(part));
-    message
+    message.signer(signature) == Some(0)
 }
 
 #[test]
@@ -32,8 +33,7 @@ fn an_rsa_signature_verifies_only_with_its_own_padding_and_hash() {
             let expected = name == signed_with;
             let whole = verify_rsa(*padding, *hash, &modulus, EXPONENT, MESSAGE, &signature);
             assert_eq!(whole, expected, "{signed_with} as {name}");
-            let message = streamed(Scheme::Rsa(*padding), *hash);
-            let in_parts = message.is_signed_by(PublicKey::Rsa(&key), &signature);
+            let in_parts = streamed(Scheme::Rsa(*padding), *hash, PublicKey::Rsa(&key), &signature);
             assert_eq!(in_parts, expected, "{signed_with} as {name}");
         }
     }
@@ -51,8 +51,8 @@ fn a_short_rsa_key_is_rejected() {
     let signature = vector("rsa1024.pkcs1.sha256");
     let modulus = vector("rsa1024.modulus");
     assert!(!verify_rsa(padding, Hash::Sha256, &modulus, EXPONENT, MESSAGE, &signature));
-    let message = streamed(Scheme::Rsa(padding), Hash::Sha256);
-    assert!(!message.is_signed_by(PublicKey::Rsa(&vector("rsa1024.public")), &signature));
+    let key = vector("rsa1024.public");
+    assert!(!streamed(Scheme::Rsa(padding), Hash::Sha256, PublicKey::Rsa(&key), &signature));
     assert!(RsaSigner::from_pkcs8(&vector("rsa1024.pkcs8")).is_none());
 }
 
@@ -70,14 +70,18 @@ fn ecdsa_verifies_the_signatures_of_rfc_6979() {
 fn streamed_ecdsa_verifies_the_signatures_of_rfc_6979() {
     let p256 = vector("p256.point");
     let p384 = vector("p384.point");
-    for (key, curve) in [(PublicKey::P256(&p256), "p256"), (PublicKey::P384(&p384), "p384")] {
+    let keys = [PublicKey::Rsa(b"malformed"), PublicKey::P256(&p256), PublicKey::P384(&p384)];
+    for (position, curve) in [(1, "p256"), (2, "p384")] {
         for (hash, name) in HASHES {
             let signature = vector(&format!("{curve}.der.{name}"));
-            let mut message = streamed(Scheme::Ecdsa, hash);
-            assert!(message.is_signed_by(key, &signature), "{curve} with {name}");
-            message.update(b"more");
-            assert!(!message.is_signed_by(key, &signature), "{curve} with {name}");
-            assert!(!streamed(Scheme::Rsa(RsaPadding::Pss), hash).is_signed_by(key, &signature));
+            let signer = |content: &[u8]| {
+                let mut message = StreamedMessage::new(Scheme::Ecdsa, hash, &keys);
+                message.update(content);
+                message.signer(&signature)
+            };
+            assert_eq!(signer(MESSAGE), Some(position), "{curve} with {name}");
+            assert_eq!(signer(b"another"), None, "{curve} with {name}");
+            assert!(!streamed(Scheme::Rsa(RsaPadding::Pss), hash, keys[position], &signature));
         }
     }
 }

@@ -3,7 +3,7 @@ use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::{CipherSuite, NamedGroup, SignatureScheme};
 
 use super::bytes;
-use crate::tls;
+use crate::{mode, tls};
 
 fn groups(provider: &CryptoProvider) -> Vec<NamedGroup> {
     provider.kx_groups.iter().map(|group| group.name()).collect()
@@ -11,7 +11,10 @@ fn groups(provider: &CryptoProvider) -> Vec<NamedGroup> {
 
 #[test]
 fn the_providers_offer_the_documented_groups() {
-    let documented = [NamedGroup::X25519, NamedGroup::secp256r1, NamedGroup::secp384r1];
+    let mut documented = vec![NamedGroup::secp256r1, NamedGroup::secp384r1];
+    if !mode::IS_FIPS {
+        documented.insert(0, NamedGroup::X25519);
+    }
     assert_eq!(groups(&tls::provider()), documented);
     assert_eq!(groups(&tls::mesh_provider()), documented);
 }
@@ -51,4 +54,12 @@ fn the_example_key_of_rfc_8410_loads_and_a_truncated_one_does_not() {
     let public_key = bytes("19bf44096984cdfe8541bac167dc3b96c85086aa30b6b6cb0c5c38ad703166e1");
     assert!(key.public_key().unwrap().ends_with(&public_key));
     assert!(tls::signing_key(&PrivatePkcs8KeyDer::from(&der[..40]).into()).is_err());
+}
+
+#[test]
+fn only_the_fips_build_rejects_a_provider_that_is_not_in_fips_mode() {
+    assert_eq!(mode::check_tls("a test", tls::provider().fips()), Ok(()));
+    let other = rustls::crypto::ring::default_provider();
+    let rejection = mode::IS_FIPS.then_some(mode::NotInFipsMode::Tls("a test"));
+    assert_eq!(mode::check_tls("a test", other.fips()).err(), rejection);
 }

@@ -8,9 +8,7 @@ use std::future::pending;
 use std::pin::Pin;
 
 use openidconnect::core::CoreDeviceAuthorizationResponse;
-use openidconnect::{
-    AsyncHttpClient, DeviceAuthorizationUrl, HttpRequest, HttpResponse, PkceCodeChallenge, Scope,
-};
+use openidconnect::{AsyncHttpClient, DeviceAuthorizationUrl, HttpRequest, HttpResponse, Scope};
 use peat_gateway_crypto::internal::sha256;
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -20,7 +18,7 @@ use super::discovery::{Metadata, endpoint};
 use super::flows::{Grant, scope};
 use super::responses::{Expected, Extension, TokenResponse, UNUSED_URL};
 use super::transport::{RequestError, Transport};
-use super::{Checker, Tokens, assurance};
+use super::{Checker, Tokens, assurance, pkce};
 use crate::{DeviceCode, Error, Identity, PollResult};
 
 const PKCE_PREFIX: &str = "pkce.";
@@ -41,10 +39,12 @@ impl Checker {
             Err(error @ RequestError::Rejected { .. }) if !error.rejects_client() => {}
             result => return Ok(result?),
         }
-        let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
-        let request = |method| self.authorize_device(method, metadata, Some(&challenge));
+        let verifier = pkce::random_verifier().map_err(|error| {
+            Error::Unavailable(format!("failed to generate a PKCE verifier: {error}"))
+        })?;
+        let request = |method| self.authorize_device(method, metadata, Some(&verifier));
         let code = self.with_accepted_method(metadata, request).await?;
-        let device_code = format!("{PKCE_PREFIX}{}.{}", verifier.secret(), code.device_code);
+        let device_code = format!("{PKCE_PREFIX}{verifier}.{}", code.device_code);
         Ok(DeviceCode { device_code, ..code })
     }
 
@@ -88,7 +88,7 @@ impl Checker {
         &self,
         method: Method,
         metadata: &Metadata,
-        challenge: Option<&PkceCodeChallenge>,
+        verifier: Option<&str>,
     ) -> Result<DeviceCode, RequestError> {
         let url = endpoint(metadata.device_authorization_endpoint.as_deref(), "device codes")?;
         let (client, transport) =
@@ -100,10 +100,8 @@ impl Checker {
         for (name, value) in assurance::parameters(&self.settings) {
             request = request.add_extra_param(name, value);
         }
-        if let Some(challenge) = challenge {
-            request = request
-                .add_extra_param("code_challenge", challenge.as_str())
-                .add_extra_param("code_challenge_method", challenge.method().as_str());
+        for (name, value) in verifier.into_iter().flat_map(pkce::challenge) {
+            request = request.add_extra_param(name, value);
         }
         let response = request.request_async::<_, Extension>(&transport).await;
         let response = response.map_err(|error| transport.error(error))?;

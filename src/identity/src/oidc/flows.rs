@@ -3,8 +3,8 @@
 use openidconnect::core::{CoreAuthenticationFlow, CoreGenderClaim};
 use openidconnect::{
     AccessToken, AuthUrl, AuthorizationCode, ClientId, CsrfToken, EndSessionUrl, LogoutRequest,
-    Nonce, OAuth2TokenResponse, PkceCodeChallenge, PkceCodeVerifier, PostLogoutRedirectUrl,
-    RedirectUrl, Scope, UserInfoError, UserInfoUrl,
+    Nonce, OAuth2TokenResponse, PkceCodeVerifier, PostLogoutRedirectUrl, RedirectUrl, Scope,
+    UserInfoError, UserInfoUrl,
 };
 use reqwest::Url;
 use reqwest::header::HeaderValue;
@@ -192,11 +192,13 @@ fn authorization_url(endpoint: &str, settings: &Settings, attempt: &Attempt) -> 
         .set_redirect_uri(typed_url(RedirectUrl::new, &attempt.redirect_uri)?);
     let state = CsrfToken::new(attempt.state.clone());
     let nonce = Nonce::new(attempt.nonce.clone());
-    let challenge = PkceCodeChallenge::from_code_verifier_sha256(&pkce_verifier(attempt.verifier));
+    let challenge = super::pkce::challenge(pkce_verifier(attempt.verifier).secret());
     let mut request = client
         .authorize_url(CoreAuthenticationFlow::AuthorizationCode, || state, || nonce)
-        .add_scope(Scope::new(scope(settings)))
-        .set_pkce_challenge(challenge);
+        .add_scope(Scope::new(scope(settings)));
+    for (name, value) in challenge {
+        request = request.add_extra_param(name, value);
+    }
     for (name, value) in assurance::parameters(settings) {
         request = request.add_extra_param(name, value);
     }

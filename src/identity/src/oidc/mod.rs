@@ -35,6 +35,8 @@ mod id_token;
 #[cfg(feature = "oidc")]
 mod keys;
 #[cfg(feature = "oidc")]
+mod pkce;
+#[cfg(feature = "oidc")]
 mod quote;
 #[cfg(feature = "oidc")]
 mod refresh;

@@ -1,7 +1,8 @@
 //! The gateway's RSA keys for one provider.
 //!
 //! OpenSSL generates keys and decrypts, which the libraries of `peat-gateway-crypto` can't do safely. The `rsa` crate must
-//! never get a private key, because its timing leaks the key (RUSTSEC-2023-0071).
+//! never get a private key, because its timing leaks the key (RUSTSEC-2023-0071). In the FIPS build, the `openssl` crate
+//! calls AWS-LC instead.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +12,8 @@ use openssl::asn1::Asn1Time;
 use openssl::bn::{BigNum, MsbOption};
 use openssl::error::ErrorStack;
 use openssl::hash::MessageDigest;
-use openssl::pkey::{PKey, Private};
-use openssl::rsa::Rsa;
+use openssl::pkey::{Id, PKey, Private};
+use openssl::pkey_ctx::PkeyCtx;
 use openssl::x509::extension::{BasicConstraints, KeyUsage};
 use openssl::x509::{X509, X509Name};
 use peat_gateway_crypto::internal::signature::RsaSigner;
@@ -133,7 +134,11 @@ fn unreadable() -> Error {
 }
 
 fn generate(name: &str, now_ms: u64) -> Result<StoredKey, ErrorStack> {
-    let key = PKey::from_rsa(Rsa::generate(KEY_BITS)?)?;
+    // The FIPS module approves this way of generating a key, and not `Rsa::generate`.
+    let mut generator = PkeyCtx::new_id(Id::RSA)?;
+    generator.keygen_init()?;
+    generator.set_rsa_keygen_bits(KEY_BITS)?;
+    let key = generator.keygen()?;
     let mut subject = X509Name::builder()?;
     subject.append_entry_by_text("CN", &format!("peat-gateway SAML key {name}"))?;
     let subject = subject.build();

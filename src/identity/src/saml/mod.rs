@@ -10,39 +10,39 @@
 //! A checker is stateless, so any node can handle the response. The caller stores the gateway's keys and the
 //! fetched metadata, and rejects replays using [`Identity::proof_hash`](crate::Identity::proof_hash).
 
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod assertion;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod assertion_error;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod checker;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod encryption;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod findings;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod keys;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod metadata;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod rejection;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod request;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod response;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod signature;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod xml;
 
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 pub use checker::Checker;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 pub use keys::update_keys;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 pub use metadata::Metadata;
 pub use peat_gateway_identity_types::saml::{Binding, Encryption, Settings};
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 pub use rejection::Rejection;
 
 /// A request for the HTTP-POST binding, which the browser submits as a form.

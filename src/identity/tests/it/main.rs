@@ -8,9 +8,9 @@ mod generated_chains;
 mod oidc;
 mod probe;
 mod rules;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod saml;
-#[cfg(feature = "saml")]
+#[cfg(feature = "saml-protocol")]
 mod saml_keys;
 mod support;
 

@@ -1,11 +1,12 @@
 //! Creates new versions of keys, and moves secrets to the active key.
 
 use peat_gateway_crypto::internal::constant_time;
+use peat_gateway_crypto::internal::mode::IS_FIPS;
 
 use super::{Keyring, decrypt_error, sealed_with};
 use crate::cache::DATA_KEY_AGE_MAX;
 use crate::envelope::{Envelope, Fault};
-use crate::key::Provider;
+use crate::key::{Key, Provider};
 use crate::provider_error::ProviderError;
 use crate::{Binding, KeyError, plaintext};
 
@@ -28,6 +29,8 @@ impl Keyring {
     /// The secret is decrypted first, and the new wrap is verified by unwrapping it. As a result, an
     /// unreadable secret is never rewrapped, and a readable secret stays readable.
     ///
+    /// The FIPS build also replaces the data key, which may have been generated outside the module.
+    ///
     /// # Errors
     /// See [`KeyError`].
     pub async fn rewrap(
@@ -47,6 +50,9 @@ impl Keyring {
         if to.has_sealed(&parsed) && to.is_newest(parsed.wrapped_key) {
             return Ok(None);
         }
+        if IS_FIPS {
+            return self.encrypt_again(to, binding, envelope).await.map(Some);
+        }
         let data_key = self.data_key(from, binding, &parsed, DATA_KEY_AGE_MAX).await?;
         parsed
             .decrypt(&data_key, &binding.bytes())
@@ -65,5 +71,23 @@ impl Keyring {
         }
         self.keep(to, binding, &wrapped_key, again);
         Ok(Some(rewrapped.encode()))
+    }
+
+    /// Encrypts a secret with a new data key, and verifies the result without the cache of data keys.
+    async fn encrypt_again(
+        &self,
+        to: &Key,
+        binding: &Binding<'_>,
+        envelope: &[u8],
+    ) -> Result<Vec<u8>, KeyError> {
+        let secret = self.open(binding, envelope).await?;
+        let sealed = self.seal_under(to, binding, &secret).await?;
+        let (_, parsed) = self.parse(binding, &sealed)?;
+        let data_key = to.unwrap(binding, &parsed).await;
+        let data_key = data_key.map_err(|error| self.key_error(binding, error))?;
+        parsed
+            .decrypt(&data_key, &binding.bytes())
+            .map_err(|fault| decrypt_error(binding, fault.to_string()))?;
+        Ok(sealed)
     }
 }

@@ -1,4 +1,4 @@
-<!-- @component The cluster's idle timeouts, sign-in notice and classification banner. -->
+<!-- @component The cluster's idle timeouts, sign-in notice, classification banner and FIPS requirement. -->
 <script lang="ts">
   import { read } from '$lib/api/cache';
   import { send } from '$lib/api/client';
@@ -23,6 +23,7 @@
     sign_in_notice: form.optional('sign_in_notice') ?? null,
     banner_text: form.optional('banner_text') ?? null,
     banner_color: form.optional('banner_color') ?? null,
+    require_fips: form.flag('require_fips'),
   });
 
   function edit(settings: Schemas['SecuritySettings']): Act {
@@ -56,6 +57,7 @@
           },
           { name: 'banner_text', label: 'Banner', hint: 'Marks every page and export.', half: true },
           { name: 'banner_color', label: 'Banner color', hint: 'Such as #007a33.', half: true },
+          { name: 'require_fips', label: 'Admit only nodes with the FIPS build', kind: 'check' },
         ],
       },
       async run(form, base) {
@@ -81,6 +83,8 @@
       <dd class="clip">{settings.sign_in_notice ?? 'none'}</dd>
       <dt>Banner</dt>
       <dd>{settings.banner_text ?? 'none'}</dd>
+      <dt>FIPS build</dt>
+      <dd>{settings.require_fips ? 'required' : 'not required'}</dd>
     </dl>
   </Part>
 {/if}

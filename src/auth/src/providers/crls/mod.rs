@@ -221,7 +221,7 @@ impl Providers {
                 let imported = provider.described.definition.imported_crls.clone();
                 CredentialVerifier::Certificate(checker.with_store(store, imported).into())
             }
-            #[cfg(any(feature = "oidc", feature = "saml"))]
+            #[cfg(any(feature = "oidc", feature = "saml-protocol"))]
             other => other,
         })
     }

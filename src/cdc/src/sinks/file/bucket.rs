@@ -38,6 +38,8 @@ impl Bucket {
         context: &OpenContext<'_>,
     ) -> Result<Self, Invalid> {
         let (name, prefix) = config::bucket(s3)?;
+        // A stored sink must not fall back to an ordinary endpoint.
+        config::fips_url(s3)?;
         let endpoint = config::endpoint(s3);
         let region = s3.region.as_deref().unwrap_or(DEFAULT_REGION);
         let url = server_url::parse(&endpoint, &["http", "https"])?;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 pub(crate) use peat_gateway_api_types::FileSink;
 use peat_gateway_api_types::{S3Encryption, S3Options, SinkOptions};
 use peat_gateway_host::saved_text::trim;
+use peat_gateway_net::internal::s3_fips_url;
 use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
 use peat_gateway_state::ids::AppId;
 
@@ -103,6 +104,7 @@ pub(in crate::sinks) fn check_options(
         }
     }
     check_region("s3/region", s3.region.as_deref())?;
+    fips_url(s3)?;
     let url = server_url::parse(&endpoint(s3), &["http", "https"]);
     url.map(drop).map_err(|invalid| Invalid::new("s3/endpoint", format!("s3.endpoint: {invalid}")))
 }
@@ -129,13 +131,26 @@ pub(in crate::sinks) fn bucket(s3: &S3Options) -> Result<(&str, &str), Invalid> 
     Err(Invalid::of("s3/url", why))
 }
 
+/// Returns the bucket's URL at a FIPS endpoint, if this node must use one.
+pub(super) fn fips_url(s3: &S3Options) -> Result<Option<String>, Invalid> {
+    let (name, _) = bucket(s3)?;
+    let region = s3.region.as_deref().unwrap_or(DEFAULT_REGION);
+    s3_fips_url(name, region, s3.endpoint.as_deref())
+        .map_err(|error| Invalid::new("s3/url", error.to_string()))
+}
+
 /// Whether the bucket is part of the host name. A name with a dot wouldn't match Amazon's certificate.
 pub(super) fn is_virtual_hosted(s3: &S3Options) -> bool {
-    s3.endpoint.is_none() && bucket(s3).is_ok_and(|(name, _)| !name.contains('.'))
+    let is_possible =
+        s3.endpoint.is_none() && bucket(s3).is_ok_and(|(name, _)| !name.contains('.'));
+    is_possible || matches!(fips_url(s3), Ok(Some(_)))
 }
 
 /// Returns the URL of the server that receives the requests.
 pub(in crate::sinks) fn endpoint(s3: &S3Options) -> String {
+    if let Ok(Some(url)) = fips_url(s3) {
+        return url;
+    }
     let region = s3.region.as_deref().unwrap_or(DEFAULT_REGION);
     match (&s3.endpoint, bucket(s3)) {
         (Some(endpoint), _) => endpoint.clone(),

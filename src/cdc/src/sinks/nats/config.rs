@@ -11,7 +11,7 @@ use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
 use super::creds_file;
 use crate::sinks::credentials::{SecretText, SinkCredentials, check_token};
 use crate::sinks::invalid::check_range;
-use crate::sinks::{Invalid, Kind, NodeSettings, Server, server_url};
+use crate::sinks::{Invalid, Kind, NodeSettings, Server, fips, server_url};
 
 /// The port of a URL that has none.
 const DEFAULT_PORT: u16 = 4222;
@@ -63,6 +63,7 @@ impl Kind for NatsSink {
     }
 
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
+        fips::check_nats(credentials)?;
         check_token("token", credentials.token.as_ref())?;
         let methods = [
             credentials.login()?.is_some(),

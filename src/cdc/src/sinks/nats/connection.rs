@@ -21,7 +21,7 @@ use super::{errors, subject};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::destination::CONNECT_TIMEOUT;
 use crate::sinks::tls::Tls;
-use crate::sinks::{Failure, Invalid};
+use crate::sinks::{Failure, Invalid, fips};
 
 /// The description of the streams that a gateway creates.
 const DESCRIPTION: &str = "Document changes of Peat meshes";
@@ -361,6 +361,7 @@ impl Connection {
 
 /// Returns the connection options for these credentials. TLS is required if they include certificates.
 pub(super) fn options(credentials: &SinkCredentials) -> Result<ConnectOptions, Invalid> {
+    fips::check_nats(credentials)?;
     let mut options = ConnectOptions::new();
     let tls = Tls::read(credentials)?;
     if tls.is_configured() {

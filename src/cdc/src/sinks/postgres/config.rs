@@ -10,7 +10,7 @@ use peat_gateway_state::record::SinkKind;
 use super::connection_string::ConnectionString;
 use super::parameters::{Parameters, SslMode};
 use crate::sinks::credentials::{SecretText, SinkCredentials};
-use crate::sinks::{Invalid, Kind, NodeSettings, Server, server_url};
+use crate::sinks::{Invalid, Kind, NodeSettings, Server, fips, server_url};
 
 /// Maximum length of a Postgres identifier, in bytes. The server silently truncates longer ones.
 const NAME_BYTES_MAX: usize = 63;
@@ -117,6 +117,7 @@ impl Kind for PostgresSink {
     }
 
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
+        fips::check_postgres(credentials)?;
         let parameters = Parameters::parse(&self.url)?;
         if parameters.is("sslrootcert", "system") && credentials.ca.is_some() {
             return Err(Invalid::of(

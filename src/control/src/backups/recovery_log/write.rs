@@ -123,7 +123,8 @@ impl Writer {
         let key = self.checkpoints.signing_key().await?;
         let key = key.ok_or_else(|| file::unavailable("the cluster has no signing key yet"))?;
         let keyring = &self.checkpoints.keyring;
-        let sealed = file::seal(&content, keyring, settings.seal_domain, &key).await?;
+        let sealed =
+            file::seal(&content, keyring, settings.version, settings.seal_domain, &key).await?;
         self.store(name.clone(), sealed).await?;
         let version = self.find(&name).await?.map(|stored| stored.version);
         self.written = Some(Written { name, version, content, keys });

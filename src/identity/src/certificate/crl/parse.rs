@@ -152,6 +152,7 @@ impl<'a> Parser<'a> {
         if signers.is_empty() {
             return Err(CrlError::UnknownIssuer { issuer: head.issuer.to_string() });
         }
+        self.signed.as_mut().ok_or(CrlError::Malformed)?.expect_signers(&signers);
         let mut index = index::Writer::new(blob);
         if self.next_tag(head.signed_end)? == Some(SEQUENCE) {
             self.entries(head.signed_end, &mut index)?;
@@ -175,7 +176,7 @@ impl<'a> Parser<'a> {
         if algorithm != head.algorithm || self.offset != head.end {
             return Err(CrlError::Malformed);
         }
-        let signer = signers.into_iter().find(|signer| signed.is_signed_by(signer, signature));
+        let signer = signed.signer(&signers, signature);
         let header = Header {
             issuer: hex::encode(&signer.ok_or(CrlError::InvalidSignature)?.der),
             scope,

@@ -16,7 +16,10 @@ const NULL: &[u8] = &[5, 0];
 
 /// As much of the signed content as verification needs.
 pub(super) enum SignedContent {
-    Digest(Box<StreamedMessage>),
+    /// The fields up to the issuer's name, which decides whose keys are tried.
+    Head(Scheme, Hash, Vec<u8>),
+    /// The positions of the signers whose keys the message has.
+    Streamed(Box<StreamedMessage>, Vec<usize>),
     Ed25519(Vec<u8>),
 }
 
@@ -45,23 +48,41 @@ impl SignedContent {
             id.as_ref() == algorithm || id.as_ref().strip_suffix(NULL) == Some(algorithm)
         });
         let (_, scheme, hash) = found.ok_or(CrlError::UnsupportedAlgorithm)?;
-        Ok(Self::Digest(Box::new(StreamedMessage::new(scheme, hash))))
+        Ok(Self::Head(scheme, hash, Vec::new()))
+    }
+
+    /// Names the certificates that may have signed the content. Must be called before the entries are read.
+    pub(super) fn expect_signers(&mut self, signers: &[&ParsedCertificate]) {
+        let Self::Head(scheme, hash, head) = self else { return };
+        let keys = signers.iter().enumerate();
+        let keys = keys.filter_map(|(position, signer)| Some((position, public_key(signer)?)));
+        let (positions, keys): (Vec<_>, Vec<_>) = keys.unzip();
+        let mut message = StreamedMessage::new(*scheme, *hash, &keys);
+        message.update(head);
+        *self = Self::Streamed(Box::new(message), positions);
     }
 
     pub(super) fn update(&mut self, bytes: &[u8]) {
         match self {
-            Self::Digest(message) => message.update(bytes),
-            Self::Ed25519(content) => content.extend_from_slice(bytes),
+            Self::Streamed(message, _) => message.update(bytes),
+            Self::Head(.., content) | Self::Ed25519(content) => content.extend_from_slice(bytes),
         }
     }
 
-    pub(super) fn is_signed_by(&self, signer: &ParsedCertificate, signature: &[u8]) -> bool {
+    /// Returns the signer, out of those that [`Self::expect_signers`] was given.
+    pub(super) fn signer<'s>(
+        self,
+        signers: &[&'s ParsedCertificate],
+        signature: &[u8],
+    ) -> Option<&'s ParsedCertificate> {
         match self {
-            Self::Digest(message) => {
-                public_key(signer).is_some_and(|key| message.is_signed_by(key, signature))
+            Self::Head(..) => None,
+            Self::Streamed(message, positions) => {
+                Some(signers[positions[message.signer(signature)?]])
             }
             Self::Ed25519(content) => {
-                signer.verifies(Some(alg_id::ED25519.as_ref()), content, signature)
+                let algorithm = Some(alg_id::ED25519.as_ref());
+                signers.iter().copied().find(|one| one.verifies(algorithm, &content, signature))
             }
         }
     }

@@ -1,0 +1,52 @@
+//! What a node's build and the cluster's state together allow.
+
+use peat_gateway_crypto::internal::mode::IS_FIPS;
+use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_state::internal::{APPROVED_FORMS_FROM, requires_fips};
+use peat_gateway_state::query;
+
+use super::core::Core;
+use crate::alarm_kinds::AlarmKind;
+use crate::causes::chain;
+use crate::store::Store;
+
+/// Whether this node may prove the cluster token with BLAKE3. The FIPS build does so only while its cluster can still
+/// have members that know nothing else.
+pub(super) fn allows_blake3(store: &Store) -> bool {
+    if !IS_FIPS {
+        return true;
+    }
+    let settings = query::settings(&store.view()).ok().flatten();
+    settings.is_some_and(|settings| settings.version < APPROVED_FORMS_FROM)
+}
+
+/// Raises an alarm while the cluster requires the FIPS build and this node runs the other one.
+///
+/// The node keeps serving. If it refused to start, a rollback of all members would leave none to remove the setting.
+pub(super) async fn watch_requirement(core: &Core) {
+    if IS_FIPS {
+        return;
+    }
+    let mut changes = core.store.changes();
+    loop {
+        let seen = changes.borrow_and_update().configuration;
+        match requires_fips(&core.store.view()) {
+            Ok(is_required) => {
+                core.health.set(AlarmKind::FipsRequired, is_required.then(diagnosis))
+            }
+            Err(error) => {
+                tracing::error!(error = chain(&error), "could not read the security settings")
+            }
+        }
+        if changes.wait_for(|changes| changes.configuration != seen).await.is_err() {
+            return;
+        }
+    }
+}
+
+fn diagnosis() -> Diagnosis {
+    Diagnosis::new(
+        "the cluster requires the FIPS build, but this node runs the standard build",
+        "install the FIPS build on this node, or run: peat-gateway cluster settings --require-fips false",
+    )
+}

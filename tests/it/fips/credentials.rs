@@ -1,0 +1,45 @@
+//! Credentials that the FIPS build rejects. `conversion` covers those that were stored earlier.
+
+use serde_json::json;
+
+use super::run;
+use crate::support::cli::text;
+use crate::support::cluster::Cluster;
+use crate::support::{self, ports};
+
+const CREDS: &str = "-----BEGIN NATS USER JWT-----\neyJ0\n------END NATS USER JWT------\n\n\
+                     -----BEGIN USER NKEY SEED-----\nSUAAAB\n------END USER NKEY SEED------\n";
+
+#[test]
+fn postgres_passwords_and_nats_creds_are_rejected_with_a_remedy() {
+    let _exclusive = support::exclusive();
+    support::runtime().block_on(async {
+        let cluster = Cluster::start_relaxed(1).await;
+        cluster.any().create("/orgs", &json!({ "org_id": "acme", "display_name": "Acme" })).await;
+        let file = |name: &str, content: &str| {
+            let path = cluster.directory().join(name);
+            std::fs::write(&path, content).unwrap();
+            format!("--credentials-file {}", text(&path))
+        };
+        let login = file("login", r#"{"user": "peat", "password": "canary"}"#);
+        let server = format!("127.0.0.1:{}", ports::free());
+        let postgres = format!("--postgres postgres://{server}/peat");
+        let nats = format!("--nats cdc --nats-url nats://{server}");
+        for sink in [
+            format!("--postgres postgres://peat:canary@{server}/peat"),
+            format!("{postgres} {login}"),
+            format!("{nats} {}", file("creds", CREDS)),
+        ] {
+            let rejection = run(&cluster, &format!("sink create --org acme {sink}")).failed(4);
+            assert!(rejection.contains("FIPS build"), "{rejection}");
+            assert!(rejection.contains("use a client certificate"), "{rejection}");
+            assert!(!rejection.contains("canary"), "{rejection}");
+        }
+
+        // NATS sends a password as it is, so no cryptography is involved.
+        run(&cluster, &format!("sink create --org acme {nats} {login}")).json();
+        let user = file("user", r#"{"user": "peat"}"#);
+        run(&cluster, &format!("sink create --org acme --name tables {postgres} {user}")).json();
+        run(&cluster, &format!("sink update tables --org acme {login}")).failed(4);
+    });
+}
