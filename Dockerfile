@@ -2,6 +2,7 @@
 #
 #   docker build --tag peat-gateway .
 #   docker build --tag peat-gateway:distroless --target distroless .    # without a shell or a package manager
+#   docker build --tag peat-gateway:fips --build-arg FEATURES=fips .    # with AWS-LC's FIPS module, for either target
 #
 # `--build-context binary=DIR` uses DIR/peat-gateway instead of the `binary` stage, and skips compilation.
 # Releases use this to supply the profile-optimized binary from .ci/release. .ci/image-test tests this file.
@@ -15,8 +16,10 @@ COPY ui ./
 RUN npm run build && rm -r node_modules
 
 FROM rust:1.95.0-slim-bookworm AS binary
+ARG FEATURES=full
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends clang g++ libclang-dev libssl-dev make pkg-config \
+    && case "$FEATURES" in *fips*) apt-get install --yes --no-install-recommends cmake golang-go perl ;; esac \
     && rm -r /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
@@ -27,9 +30,10 @@ ARG REVISION=unknown
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
     rm -rf target/release/.fingerprint/peat-gateway* \
     && CC=clang PEAT_UI=required BUILD_REVISION="$REVISION" \
-        cargo build --release --locked --features full --bin peat-gateway \
+        cargo build --release --locked --features "$FEATURES" --bin peat-gateway \
         --config profile.release.package.peat-gateway.strip=false --config 'profile.release.lto="thin"' \
-    && strip --strip-debug -o /peat-gateway target/release/peat-gateway
+    && strip --strip-debug -o /peat-gateway target/release/peat-gateway \
+    && /peat-gateway --version
 
 # TLS clients need the public CA certificates. Unlike a release's binary, that of the stage above also needs libssl and libstdc++.
 FROM debian:bookworm-slim AS base
