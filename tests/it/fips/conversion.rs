@@ -223,7 +223,7 @@ impl Site {
 
     /// Makes a node the leader, and checks that it reads what any node has written, and that any build reads its own.
     async fn assert_healthy_under(&mut self, leader: usize) {
-        run(&self.cluster, &format!("cluster transfer node-{}", leader + 1)).json();
+        run(&self.cluster, &format!("cluster transfer --to node-{}", leader + 1)).json();
         let api = self.cluster.api(leader);
         let formation = format!("sealed-{}", self.formations.len());
         api.create("/orgs/acme/formations", &json!({ "app_id": formation })).await;
@@ -292,7 +292,10 @@ impl Site {
         let through = self.cursor("warehouse").await;
         self.wait_beyond("forgotten", through).await;
         for sink in ["warehouse", "forgotten"] {
-            let count = format!("SELECT count(*) FROM {sink}.events WHERE sequence <= {through}");
+            // The event of `sink test` has the sequence 0.
+            let count = format!(
+                "SELECT count(*) FROM {sink}.events WHERE sequence BETWEEN 1 AND {through}"
+            );
             assert_eq!(self.postgres.query(&[&count]).trim(), through.to_string(), "{sink}");
         }
     }

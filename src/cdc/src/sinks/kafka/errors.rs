@@ -34,7 +34,6 @@ const CONNECTION_REMEDIES: &[(&str, &str)] = &[
     ("Access denied", "allow the sink's IAM identity kafka-cluster:Connect"),
     ("SASL authentication error", "check the sink's user, password and sasl setting"),
     ("SSL handshake", "check that this port is a TLS listener, or turn off the sink's tls"),
-    ("SSL_HANDSHAKE", "check that this port is a TLS listener, or turn off the sink's tls"),
     ("APIVERSION_QUERY", "if this port is a TLS listener, enable the sink's tls"),
     ("Cluster authorization failed", "allow the user IdempotentWrite on the cluster"),
 ];
@@ -168,9 +167,7 @@ impl Listener {
     }
 
     fn connection_remedy(&self, reason: &str) -> String {
-        if let Some((_, remedy)) =
-            CONNECTION_REMEDIES.iter().find(|(part, _)| reason.contains(part))
-        {
+        if let Some(remedy) = known_remedy(reason) {
             return format!("; {remedy}");
         }
         // The message starts with `[protocol://]host:port/node: `, where the node is an ID or `bootstrap`.
@@ -228,6 +225,14 @@ impl ClientContext for Listener {
 
 impl ConsumerContext for Listener {}
 
+/// OpenSSL says `certificate verify failed` where AWS-LC says `CERTIFICATE_VERIFY_FAILED`, so the spelling is ignored.
+fn known_remedy(reason: &str) -> Option<&'static str> {
+    let normalize = |text: &str| text.to_lowercase().replace('_', " ");
+    let reason = normalize(reason);
+    let found = CONNECTION_REMEDIES.iter().find(|(part, _)| reason.contains(&normalize(part)));
+    found.map(|(_, remedy)| *remedy)
+}
+
 /// Splits a message of the library before the broker's own text, which only a failed authentication has.
 fn split_response(message: &str) -> (&str, Option<&str>) {
     let response = ["authentication error", "authentication failed"]
@@ -257,6 +262,28 @@ mod tests {
         let failure = rejection(&topic, Code::UnsupportedCompressionType);
         assert_eq!(failure.class, FailureClass::Down);
         assert!(failure.reason.contains("the sink's compression"), "{failure}");
+    }
+
+    #[test]
+    fn tls_errors_have_the_same_remedy_with_openssl_and_aws_lc() {
+        for (openssl, aws_lc, remedy) in [
+            ("certificate verify failed", "CERTIFICATE_VERIFY_FAILED", "the sink's ca"),
+            (
+                "tlsv13 alert certificate required",
+                "TLSV1_ALERT_CERTIFICATE_REQUIRED",
+                "sink's client_cert",
+            ),
+            (
+                "sslv3 alert bad certificate",
+                "SSLV3_ALERT_BAD_CERTIFICATE",
+                "that the broker trusts",
+            ),
+        ] {
+            for error in [openssl, aws_lc] {
+                let found = known_remedy(&format!("SSL handshake failed: {error}")).unwrap();
+                assert!(found.contains(remedy), "{error}: {found}");
+            }
+        }
     }
 
     #[test]
