@@ -187,13 +187,16 @@ async fn peer_that_never_replies_gets_no_more_offers() {
 }
 
 /// Connects from a runtime that is then killed, so the device sees no close.
-async fn connect_and_die(secret: [u8; 32], node: PeerAddress) -> (Connection, Endpoint) {
+async fn connect_and_die(secret: [u8; 32], node: &MeshNode) -> (Connection, Endpoint) {
+    let address = node.address();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     let connecting = runtime.spawn(async move {
         let peer = raw::endpoint(secret, 100).await;
-        (raw::connect(&peer, &node).await, peer)
+        (raw::connect(&peer, &address).await, peer)
     });
     let dead = connecting.await.unwrap();
+    // The dialing side is connected before it has sent the last message of the handshake.
+    until("the device's side", async || node.connected_peers(), |peers| !peers.is_empty()).await;
     runtime.shutdown_background();
     dead
 }
@@ -201,7 +204,7 @@ async fn connect_and_die(secret: [u8; 32], node: PeerAddress) -> (Connection, En
 #[tokio::test]
 async fn timeout_of_a_dead_connection_also_drops_the_peers_new_connection() {
     let node = keyless(|profile| profile.idle_timeout = Duration::from_secs(3)).await;
-    let _dead = connect_and_die([1; 32], node.address()).await;
+    let _dead = connect_and_die([1; 32], &node).await;
     let peer = raw::endpoint([1; 32], 100).await;
     let alive = raw::connect(&peer, &node.address()).await;
     let inbox = Inbox::of(&alive);
