@@ -90,7 +90,7 @@ fn scaffolding_is_recognized_only_where_a_reader_sees_it() {
 #[test]
 fn only_the_upgrade_page_and_the_changelog_name_cluster_versions() {
     let mut found = Vec::new();
-    for (path, text) in pages(&["contributing/", "upgrade.md", "changelog.md", "controls.md"]) {
+    for (path, text) in pages(&["contributing/", "upgrade.md", "changelog.md"]) {
         let text = text.to_lowercase();
         let words = Vec::from_iter(text.split_whitespace());
         let is_numbered = |phrase: &&[&str]| match phrase {

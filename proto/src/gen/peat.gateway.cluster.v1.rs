@@ -123,7 +123,9 @@ pub struct TransferLeaderResponse {
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IdentifyRequest {
-    /// BLAKE3 hash of the request, keyed with the cluster token that all nodes of a cluster share.
+    /// BLAKE3 hash of the request, keyed with the cluster token that all nodes of a cluster share. Builds with
+    /// cluster version 11 also send every proof as an HMAC in the metadata `peat-token-proof-bin`, and the FIPS build
+    /// then leaves this field empty.
     #[prost(bytes = "bytes", tag = "1")]
     pub token_proof: ::prost::bytes::Bytes,
     /// 32 random bytes, which prevent replay of an old response.

@@ -1,5 +1,6 @@
 //! Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 
+pub use peat_gateway_documents::internal::devices_csv;
 pub use peat_gateway_service::internal::{NeededApproval, expiry_time};
 
 pub use crate::audit::filter::{Filter as AuditFilter, Searches as AuditSearches};

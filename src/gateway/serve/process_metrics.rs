@@ -39,7 +39,8 @@ pub(super) fn register(registry: &Registry) {
     peat_gateway_metrics::register(registry, catalog::BUILD_INFO.int_gauge_vec())
         .with_label_values(&[env!("CARGO_PKG_VERSION"), revision, &features.join(",")])
         .set(1);
-    peat_gateway_metrics::register(registry, catalog::FIPS_MODE.int_gauge()).set(IS_FIPS.into());
+    peat_gateway_metrics::register(registry, catalog::internal::FIPS_MODE.int_gauge())
+        .set(IS_FIPS.into());
     let descriptions = read(None).iter().map(|(metric, _)| metric.description()).collect();
     peat_gateway_metrics::register(registry, Process { descriptions, start_time: start_time() });
 }

@@ -69,6 +69,9 @@ impl Header {
     ///
     /// # Errors
     /// Same as [`Header::generate`].
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
     pub async fn generate_for(
         cluster_version: u16,
         keyring: &Keyring,

@@ -12,8 +12,7 @@ mod open_listings;
 pub mod queries;
 mod query_thread;
 mod turns;
-#[doc(hidden)]
-pub mod units;
+mod units;
 pub(crate) mod version_fields;
 mod version_list;
 

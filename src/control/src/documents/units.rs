@@ -1,12 +1,10 @@
 //! Describes devices by their documents: callsign, position and latest values.
-//!
-//! Internal: not part of the API.
 
 use std::time::Instant;
 
 use peat_gateway_api_types::DevicePresenceView;
-pub use peat_gateway_documents::query::devices_csv;
-use peat_gateway_documents::query::{Source, UnitScan};
+use peat_gateway_documents::internal::UnitScan;
+use peat_gateway_documents::query::Source;
 
 use super::Documents;
 use super::queries::SCAN_TIME_MAX;
@@ -18,6 +16,9 @@ impl Documents {
     ///
     /// # Errors
     /// `not_found`, `query_too_slow`, `overloaded`.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
     pub async fn add_units(
         &self,
         call: &Call,

@@ -16,6 +16,9 @@ impl Sinks {
     ///
     /// # Errors
     /// `not_found`; `key_provider_unavailable` if the sink hashes fields.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
     pub async fn recent_events(
         &self,
         call: &Call,

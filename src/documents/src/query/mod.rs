@@ -10,8 +10,8 @@
 
 mod cache;
 mod compare;
-mod device_table;
-mod export;
+pub(crate) mod device_table;
+pub(crate) mod export;
 mod fields;
 mod filter;
 mod lints;
@@ -23,24 +23,18 @@ mod source;
 #[cfg(test)]
 mod tests;
 pub(crate) mod turn;
-mod units;
+pub(crate) mod units;
 
 use peat_gateway_api_types::query::ContentQuery;
 use peat_gateway_scim::syntax::Expression;
 
 pub use cache::ContentCache;
-#[doc(hidden)]
-pub use device_table::devices_csv;
-#[doc(hidden)]
-pub use export::versions_file;
 pub use export::{Export, Format};
 pub use fields::Fields;
 use order::SortField;
 use position::BoundingBox;
 pub use scan::{Extent, Scan};
 pub use source::Source;
-#[doc(hidden)]
-pub use units::UnitScan;
 
 pub use crate::observed::Version;
 

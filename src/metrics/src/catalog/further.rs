@@ -4,6 +4,10 @@ use super::ALL;
 use super::data::SINKS;
 
 catalog! { FURTHER:
+    "Cryptography" {
+        FIPS_MODE = GAUGE "peat_fips_mode" [] ALL,
+            "1 if the node runs the FIPS build, which starts only in FIPS mode, and 0 otherwise.";
+    }
     "Problems" {
         PROBLEMS = GAUGE "peat_problems" [kind] ALL,
             "Entries of `peat-gateway problems` by kind: those of the cluster and all organizations, and this node's own.";

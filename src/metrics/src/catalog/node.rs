@@ -13,8 +13,6 @@ catalog! { NODE:
     "Process" {
         BUILD_INFO = GAUGE "peat_build_info" [version, revision, features] ALL,
             "Always 1. The labels are the binary's version, Git commit and optional features.";
-        FIPS_MODE = GAUGE "peat_fips_mode" [] ALL,
-            "1 if the node runs the FIPS build, which starts only in FIPS mode, and 0 otherwise.";
         PROCESS_CPU = COUNTER "process_cpu_seconds_total" [] LINUX,
             "User and system CPU time.";
         PROCESS_RESIDENT_MEMORY = GAUGE "process_resident_memory_bytes" [] LINUX,
