@@ -317,6 +317,7 @@ fn render_status(cluster: &Value) -> String {
     let restored = field!(ClusterView: restored).decode(cluster).flatten();
     text.extend(restored.as_ref().filter(|restored| restored.held).map(describe_hold));
     let rows: Vec<Value> = nodes.iter().map(with_alarm_codes).collect();
+    let rows = crate::name_order::sorted(COLUMNS, &rows);
     let removed = match field!(ClusterView: removed).items(cluster) {
         [] => String::new(),
         removed => output::rows(Format::Table, REMOVED, removed),

@@ -131,7 +131,8 @@ async fn status(context: &Context) -> Result<(), Failure> {
     let keys = context.client.send(requests::get_keys()).await?.into_json();
     let mut text = context.record(ABOUT, &keys);
     if context.format == Format::Table {
-        text.push_str(&format!("\n{}", context.rows(NODES, field!(KeysView: nodes).items(&keys))));
+        let nodes = context.by_name(NODES, field!(KeysView: nodes).items(&keys));
+        text.push_str(&format!("\n{}", context.rows(NODES, &nodes)));
         let rewrap = field!(KeysView: rewrap).json(&keys);
         if !rewrap.is_null() {
             text.push_str(&format!("\n{}", context.record(REWRAP, rewrap)));

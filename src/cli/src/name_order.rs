@@ -11,14 +11,20 @@ const NAME_HEADINGS: [&str; 8] =
     ["ORG", "FORMATION", "PROVIDER", "DEVICE", "NAME", "LABEL", "COLLECTION", "DOCUMENT"];
 
 impl Context {
-    /// Returns the rows sorted by the columns that name them, from left to right. JSON keeps the API's order.
+    /// Returns the rows in the order of [`sorted`] for a table. JSON keeps the API's order.
     pub(crate) fn by_name(&self, columns: &[Column], rows: &[Value]) -> Vec<Value> {
-        let mut rows = rows.to_vec();
-        if self.format == Format::Table {
-            rows.sort_by_cached_key(|row| names(columns, row));
+        match self.format {
+            Format::Table => sorted(columns, rows),
+            _ => rows.to_vec(),
         }
-        rows
     }
+}
+
+/// Returns the rows sorted by the columns that name them, from left to right.
+pub(crate) fn sorted(columns: &[Column], rows: &[Value]) -> Vec<Value> {
+    let mut rows = rows.to_vec();
+    rows.sort_by_cached_key(|row| names(columns, row));
+    rows
 }
 
 fn names(columns: &[Column], row: &Value) -> Vec<Option<String>> {

@@ -68,3 +68,24 @@ fn every_table_of_names_has_2_before_10() {
         assert!(sorted.len() >= 16, "only these show both names: {sorted:#?}");
     });
 }
+
+#[test]
+fn nodes_are_listed_by_name() {
+    let _exclusive = support::exclusive();
+    support::runtime().block_on(async {
+        let names = ["n-1", "n-2", "n-10"];
+        let mut cluster = Cluster::prepare(names.len());
+        cluster.relax_timeouts();
+        for (node, name) in cluster.nodes.iter_mut().zip(names) {
+            node.set("PEAT_NODE_NAME", name);
+        }
+        cluster.start_all();
+        cluster.wait_ready().await;
+        for line in ["cluster status", "keys status"] {
+            let table = run_at(&cluster, 0, line).stdout;
+            let second_words = table.lines().filter_map(|row| row.split_whitespace().nth(1));
+            let listed = second_words.filter(|word| names.contains(word));
+            assert_eq!(Vec::from_iter(listed), names, "{table}");
+        }
+    });
+}

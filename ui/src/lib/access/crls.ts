@@ -4,6 +4,7 @@ import { read } from '$lib/api/cache';
 import { send, upload } from '$lib/api/client';
 import type { AnswerOf, RowOf } from '$lib/api/routes';
 import type { Act } from '$lib/forms/acts.svelte';
+import { compareNames } from '$lib/text/names';
 import { commandLine } from '$lib/text/shell';
 
 export type Provider = RowOf<'/access/idps'>;
@@ -21,7 +22,7 @@ type NodeCrls = AnswerOf<'/access/idps/{idp_id}/crls'>['nodes'][number];
 /** Returns each list once per state, with the nodes on which it has that state. Problems come first. */
 export function groupCrls(nodes: NodeCrls[]) {
   const groups = new Map<string, { crl: NodeCrls['crls'][number]; holders: string[] }>();
-  for (const { node, crls } of nodes.toSorted((one, other) => one.node.localeCompare(other.node)))
+  for (const { node, crls } of nodes.toSorted((one, other) => compareNames(one.node, other.node)))
     for (const crl of crls) {
       const key = JSON.stringify([crl.ok, crl.issuer, crl.source, crl.crl_id, crl.detail]);
       groups.set(key, { crl, holders: [...(groups.get(key)?.holders ?? []), node] });

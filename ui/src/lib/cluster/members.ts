@@ -1,7 +1,7 @@
 import { connection } from '$lib/api/connection.svelte';
 import type { Schemas } from '$lib/api/routes';
 import type { Tone } from '$lib/components/tone';
-import { inWords } from '$lib/text/names';
+import { compareNames, inWords } from '$lib/text/names';
 import { counted } from '$lib/text/units';
 
 export type ClusterStatus = Schemas['ClusterView'];
@@ -34,7 +34,7 @@ export function majoritySummary(cluster: ClusterStatus): string {
 }
 
 export function membersByName({ nodes }: ClusterStatus): Member[] {
-  return nodes.toSorted((one, other) => one.name.localeCompare(other.name, 'en', { numeric: true }));
+  return nodes.toSorted((one, other) => compareNames(one.name, other.name));
 }
 
 export function memberTone({ reachable, alarms, role }: Member): Tone {

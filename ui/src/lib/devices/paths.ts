@@ -1,6 +1,7 @@
 // Groups devices by the path on which they reach the gateway.
 
 import type { Schemas } from '$lib/api/routes';
+import { compareNames } from '$lib/text/names';
 
 type Device = Schemas['DevicePresenceView'];
 
@@ -30,11 +31,10 @@ function isMissed(device: Device): boolean {
 export function pathsOf(devices: Device[], relays: Schemas['RelayView'][]): Paths {
   const byId = new Map(devices.map((device) => [device.endpoint_id, device]));
   const viaOf = new Map(relays.map(({ endpoint_id, via }) => [endpoint_id, via]));
-  const collator = new Intl.Collator('en', { numeric: true });
   const sorted = devices.toSorted(
     (one, other) =>
       STATE_ORDER.indexOf(one.state) - STATE_ORDER.indexOf(other.state) ||
-      collator.compare(one.node_id ?? one.endpoint_id, other.node_id ?? other.endpoint_id),
+      compareNames(one.node_id ?? one.endpoint_id, other.node_id ?? other.endpoint_id),
   );
   const isRelayed = (device: Device) => !hasConnection(device) && viaOf.has(device.endpoint_id);
   const groups = new Map<string, Device[]>();

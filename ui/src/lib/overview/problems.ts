@@ -6,7 +6,7 @@ import { finishUpgrade } from '$lib/cluster/acts';
 import type { ClusterStatus } from '$lib/cluster/members';
 import { formationName, formationPage } from '$lib/formations/acts';
 import type { Need } from '$lib/overview/needs';
-import { asSentence, inWords, shortId, withMarks } from '$lib/text/names';
+import { asSentence, compareNames, inWords, shortId, withMarks } from '$lib/text/names';
 import { amount, counted } from '$lib/text/units';
 
 type OpenProblem = Schemas['OpenProblem'];
@@ -23,7 +23,7 @@ function silentNeed(problems: OpenProblem[]): Need {
   const formation = { org_id: problems[0].org_id, app_id: problems[0].app_id ?? '' };
   const names = problems
     .map(subjectOf)
-    .sort(new Intl.Collator('en', { numeric: true }).compare)
+    .sort(compareNames)
     .slice(0, NAMES_MAX)
     .map((name) => withMarks(name.replace(/^[0-9a-f]{64}$/, shortId)));
   const more = problems.length - names.length;

@@ -8,6 +8,7 @@
   import Notice from '$lib/components/Notice.svelte';
   import SessionEnd from '$lib/components/SessionEnd.svelte';
   import Time from '$lib/components/Time.svelte';
+  import { compareNames } from '$lib/text/names';
   import { clockTime } from '$lib/text/time';
 
   const cluster = $derived(session.may('cluster:read') ? read('/cluster', {}).data : undefined);
@@ -27,7 +28,7 @@
 {:else if connection.lasts(connection.staleSince) && cluster?.cluster_id !== null}
   <Notice tone="bad">
     <strong role="alert">The cluster has no quorum.</strong>
-    {#if missing?.length}Unreachable: {missing.toSorted().join(', ')}.{/if} Showing data from <Time
+    {#if missing?.length}Unreachable: {missing.toSorted(compareNames).join(', ')}.{/if} Showing data from <Time
       at={connection.staleSince}
     /> or earlier. Changes are disabled.
     <a href={to`/help#recovery`}>How to recover</a>

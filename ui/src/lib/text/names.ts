@@ -75,3 +75,6 @@ export function inWords(word: string): string {
 export function asSentence(text: string): string {
   return text.replace(/^[a-z](?=[a-z']*( |$))/, (first) => first.toUpperCase()).replace(/[^.?]$/, '$&.');
 }
+
+/** Orders names as people do, with `unit-2` before `unit-10`. */
+export const compareNames = new Intl.Collator('en', { numeric: true }).compare;

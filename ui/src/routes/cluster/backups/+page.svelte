@@ -9,6 +9,7 @@
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
   import ActButton from '$lib/forms/ActButton.svelte';
+  import { compareNames } from '$lib/text/names';
   import { commandLine } from '$lib/text/shell';
   import { byteSize, duration } from '$lib/text/units';
 </script>
@@ -31,7 +32,7 @@
     </div>
     <Table
       label="Backups"
-      rows={configured ? nodes.toSorted((one, other) => one.name.localeCompare(other.name)) : []}
+      rows={configured ? nodes.toSorted((one, other) => compareNames(one.name, other.name)) : []}
       key={({ node_id }) => node_id}
       columns={['Node', 'State', 'Last', 'Next', 'Retained']}
       numeric={['Retained']}

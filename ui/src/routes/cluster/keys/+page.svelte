@@ -7,7 +7,7 @@
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
-  import { asSentence } from '$lib/text/names';
+  import { asSentence, compareNames } from '$lib/text/names';
   import { amount, counted } from '$lib/text/units';
 </script>
 
@@ -53,7 +53,7 @@
     <Part title="Keys by node">
       <Table
         label="Keys by node"
-        rows={nodes.toSorted((one, other) => one.name.localeCompare(other.name))}
+        rows={nodes.toSorted((one, other) => compareNames(one.name, other.name))}
         key={({ node_id }) => node_id}
         columns={['Node', 'Active key', 'Keys']}
         empty="No known members."
