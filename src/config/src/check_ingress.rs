@@ -55,6 +55,13 @@ pub(super) fn ingress(given: &mut RawConfig, ingress: &Ingress) {
                 .into(),
         );
     }
+    if cfg!(feature = "fips") && ingress.nats_creds.is_some() {
+        given.problem(
+            "ingress.nats_creds: the FIPS build can't use it, because the client would process it outside the FIPS \
+             module; use a client certificate, a user and password, or a token"
+                .into(),
+        );
+    }
     let Some(url) = &ingress.nats_url else { return };
     let url = match IngressUrl::parse(url) {
         Ok(url) => url.servers,

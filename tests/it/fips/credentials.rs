@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::run;
-use crate::support::cli::text;
-use crate::support::cluster::Cluster;
+use crate::support::cli::{finish, text};
+use crate::support::cluster::{Cluster, command};
 use crate::support::{self, ports};
 
 const CREDS: &str = "-----BEGIN NATS USER JWT-----\neyJ0\n------END NATS USER JWT------\n\n\
@@ -42,4 +42,14 @@ fn postgres_passwords_and_nats_creds_are_rejected_with_a_remedy() {
         run(&cluster, &format!("sink create --org acme --name tables {postgres} {user}")).json();
         run(&cluster, &format!("sink update tables --org acme {login}")).failed(4);
     });
+}
+
+#[test]
+fn creds_for_the_ingress_are_a_configuration_error() {
+    let mut check = command();
+    check.args(["config", "check"]).env("PEAT_INGRESS_NATS_URL", "nats://127.0.0.1:9");
+    check.env("PEAT_INGRESS_NATS_CREDS", "ingress.creds");
+    let output = finish(check);
+    assert_ne!(output.code, 0);
+    assert!(output.stderr.contains("ingress.nats_creds: the FIPS build"), "{output:?}");
 }
