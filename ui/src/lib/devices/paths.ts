@@ -47,9 +47,7 @@ export function pathsOf(devices: Device[], relays: Schemas['RelayView'][]): Path
     direct: others.filter(hasConnection),
     relayed: [...groups]
       .map(([via, devices]) => ({ via, relay: byId.get(via), devices }))
-      .sort(
-        (one, other) => other.devices.length - one.devices.length || collator.compare(one.via, other.via),
-      ),
+      .sort((one, other) => other.devices.length - one.devices.length || compareNames(one.via, other.via)),
     unreached: others.filter(isMissed),
   };
 }
