@@ -103,7 +103,10 @@ fn ecdsa_is_approved_whole_and_streamed() {
     for (curve, name) in [(Curve::P256, "p256"), (Curve::P384, "p384")] {
         let point = vector(&format!("{name}.point"));
         let signature = vector(&format!("{name}.fixed"));
-        assert!(approved(|| verify_curve(curve, &point, MESSAGE, &signature)));
+        // Validating the key counts too, even if the verification then fails.
+        let verify = |message| count_approved(|| verify_curve(curve, &point, message, &signature));
+        let (_, for_the_key) = verify(b"another");
+        assert_eq!(verify(MESSAGE), (true, for_the_key + 1));
         let key = if name == "p256" { PublicKey::P256(&point) } else { PublicKey::P384(&point) };
         for (hash, digest) in HASHES {
             let signature = vector(&format!("{name}.der.{digest}"));
@@ -118,7 +121,9 @@ fn the_key_exchanges_and_signatures_of_tls_are_approved() {
     for group in groups.concat() {
         let theirs = group.start().unwrap();
         let ours = approved(|| group.start()).unwrap();
-        approved(|| ours.complete(theirs.pub_key())).unwrap();
+        let (secret, count) = count_approved(|| ours.complete(theirs.pub_key()));
+        assert!(secret.is_ok());
+        assert_eq!(count, 2, "the validation of their key, and the exchange");
     }
     let key = tls::signing_key(&PrivatePkcs8KeyDer::from(vector("rsa2048.pkcs8")).into()).unwrap();
     let signer = key.choose_scheme(&[SignatureScheme::RSA_PSS_SHA256]).unwrap();

@@ -242,8 +242,8 @@ mod tests {
         assert_eq!(
             url.as_str(),
             "https://idp.example/auth?p=1&response_type=code&client_id=a%26b&state=s\
-             &code_challenge=GWfA_a7QuPJhjTsfSp-FQe0xVQWswm9aQfOC2ovdmVQ&code_challenge_method=S256\
-             &redirect_uri=https%3A%2F%2Fgw.example&scope=openid+profile+email&nonce=n"
+             &redirect_uri=https%3A%2F%2Fgw.example&scope=openid+profile+email\
+             &code_challenge=GWfA_a7QuPJhjTsfSp-FQe0xVQWswm9aQfOC2ovdmVQ&code_challenge_method=S256&nonce=n"
         );
     }
 
