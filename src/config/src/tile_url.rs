@@ -4,8 +4,6 @@ use std::path::PathBuf;
 
 use reqwest::Url;
 
-use super::check::has_scheme;
-
 /// Returns the path in a `file://` URL, or `None` for any other text.
 pub fn tile_archive_path(url: &str) -> Option<PathBuf> {
     let url = Url::parse(url).ok().filter(|url| url.scheme() == "file")?;
@@ -16,12 +14,12 @@ pub fn tile_archive_path(url: &str) -> Option<PathBuf> {
 pub(super) fn is_template(template: &str) -> bool {
     let is_plain = |host: &str| host.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
     let is_public = |url: Url| {
-        url.host_str().is_some_and(is_plain)
+        ["http", "https"].contains(&url.scheme())
+            && url.host_str().is_some_and(is_plain)
             && url.username().is_empty()
             && url.password().is_none()
     };
-    has_scheme(template, &["http", "https"])
-        && Url::parse(template).is_ok_and(is_public)
+    Url::parse(template).is_ok_and(is_public)
         && ["{z}", "{x}", "{y}"].iter().all(|placeholder| template.contains(placeholder))
         && template.matches('{').count() == 3
 }

@@ -3,22 +3,8 @@
 use zeroize::Zeroizing;
 
 use crate::library::aead as library;
+pub use crate::parameters::aead::{Encrypted, KEY_BYTES, NONCE_BYTES, TAG_BYTES};
 use crate::random;
-
-/// Length of a key, in bytes.
-pub const KEY_BYTES: usize = 32;
-/// Length of a nonce, in bytes.
-pub const NONCE_BYTES: usize = 12;
-/// Length of an authentication tag, in bytes.
-pub const TAG_BYTES: usize = 16;
-
-/// The result of [`encrypt`]. Decryption needs both fields.
-pub struct Encrypted {
-    /// The nonce that was chosen.
-    pub nonce: [u8; NONCE_BYTES],
-    /// The ciphertext with its tag.
-    pub ciphertext: Vec<u8>,
-}
 
 /// Encrypts with a random nonce. A key may encrypt at most 2³² messages this way.
 ///

@@ -1,13 +1,7 @@
 //! Ed25519 (RFC 8032).
 
-use ed25519_dalek::VerifyingKey;
-
 use crate::library::ed25519 as library;
-
-/// Length of a private key, in bytes.
-pub const SEED_BYTES: usize = 32;
-/// Length of a signature, in bytes.
-pub const SIGNATURE_BYTES: usize = 64;
+pub use crate::parameters::ed25519::{SEED_BYTES, SIGNATURE_BYTES, is_valid_key};
 
 /// A private key and its public key. It is zeroized when it is dropped.
 pub struct KeyPair(library::KeyPair);
@@ -35,11 +29,4 @@ impl KeyPair {
 /// signature is valid for many messages.
 pub fn verify(public_key: &[u8; 32], message: &[u8], signature: &[u8; SIGNATURE_BYTES]) -> bool {
     library::verify(public_key, message, signature)
-}
-
-/// Whether [`verify`] accepts the key: it is a point on the curve, and not of small order.
-///
-/// The FIPS module has no such check. It involves no secret, and can only reject what the module would accept.
-pub fn is_valid_key(public_key: &[u8; 32]) -> bool {
-    VerifyingKey::from_bytes(public_key).is_ok_and(|key| !key.is_weak())
 }

@@ -30,6 +30,7 @@ mod kdf;
 #[cfg(feature = "secrets")]
 mod mac;
 mod mode;
+mod parameters;
 #[cfg(feature = "secrets")]
 mod random;
 #[cfg(feature = "ed25519")]

@@ -3,7 +3,7 @@
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, RandomizedNonceKey, UnboundKey};
 use zeroize::Zeroizing;
 
-use crate::aead::{Encrypted, KEY_BYTES, NONCE_BYTES, TAG_BYTES};
+use crate::parameters::aead::{Encrypted, KEY_BYTES, NONCE_BYTES, TAG_BYTES};
 use crate::random;
 
 pub(crate) struct Key(RandomizedNonceKey);

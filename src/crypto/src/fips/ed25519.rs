@@ -3,7 +3,7 @@
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use ed25519_dalek::SigningKey;
 
-use crate::ed25519::{SEED_BYTES, SIGNATURE_BYTES, is_valid_key};
+use crate::parameters::ed25519::{SEED_BYTES, SIGNATURE_BYTES, is_valid_key};
 
 pub(crate) struct KeyPair(Ed25519KeyPair);
 

@@ -10,8 +10,8 @@ use openssl::pkey::{PKey, Public};
 use openssl::rsa::{Padding, Rsa};
 use openssl::sign::RsaPssSaltlen;
 
+use crate::parameters::streamed_signature::{PublicKey, RSA_BITS, Scheme};
 use crate::signature::{Hash, RsaPadding};
-use crate::streamed_signature::{PublicKey, RSA_BITS, Scheme};
 
 /// One context for each key; `None` if the key is unsuitable, or the module has failed.
 pub(crate) struct Verifier(Vec<Option<MdCtx>>);

@@ -3,7 +3,7 @@
 use aes_gcm::aead::{Aead, AeadInOut, KeyInit, Payload};
 use aes_gcm::{Aes256Gcm, Nonce};
 
-use crate::aead::{Encrypted, KEY_BYTES, NONCE_BYTES};
+use crate::parameters::aead::{Encrypted, KEY_BYTES, NONCE_BYTES};
 use crate::random;
 
 pub(crate) struct Key(Aes256Gcm);

@@ -2,7 +2,7 @@
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 
-use crate::ed25519::{SEED_BYTES, SIGNATURE_BYTES};
+use crate::parameters::ed25519::{SEED_BYTES, SIGNATURE_BYTES};
 
 pub(crate) struct KeyPair(SigningKey);
 

@@ -6,8 +6,8 @@ use rsa::pkcs1::DecodeRsaPublicKey;
 use rsa::traits::PublicKeyParts;
 use sha2::{Sha256, Sha384, Sha512};
 
+use crate::parameters::streamed_signature::{PublicKey, RSA_BITS, Scheme};
 use crate::signature::{Hash, RsaPadding};
-use crate::streamed_signature::{PublicKey, RSA_BITS, Scheme};
 
 pub(crate) struct Verifier {
     context: Context,
