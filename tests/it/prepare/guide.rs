@@ -59,7 +59,16 @@ fn three_servers_end_with_a_verified_cluster_a_delivered_document_and_a_backup()
             .try_run("peat-gateway sink explain events notes:none --org acme --wait 0")
             .failed(1);
         operator.run(&back_up);
-        assert_eq!(json(&site, "problems"), Value::Array(Vec::new()));
+        // A node updates its problems periodically, so one from the bootstrap can still be listed.
+        wait_for("an empty list of problems", TIMEOUT, || {
+            let problems = json(&site, "problems");
+            std::future::ready(if problems == Value::Array(Vec::new()) {
+                Ok(())
+            } else {
+                Err(problems)
+            })
+        })
+        .await;
         for server in &site.servers {
             server.run("ls /var/lib/peat-gateway/backups/*.snapshot; test ! -e /var/lib/peat-gateway/data/kek");
             let modes = server
