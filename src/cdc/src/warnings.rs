@@ -72,7 +72,7 @@ pub fn sink_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, Read
     warnings.extend(withheld::warnings(&record.withheld.unwrap_or_default()));
     warnings.extend(record.differences.filter(|known| !known.is_accepted).map(|known| {
         format!(
-            "documents that differed in the last verification: {}; run `sink verify --repair` to correct them, or \
+            "documents that differed in their last verification: {}; run `sink verify --repair` to correct them, or \
              `sink backfill --dismiss` to leave them as they are",
             known.count
         )

@@ -10,8 +10,8 @@ use crate::query::recovery::erased_document;
 use crate::record::differences::KnownDifferences;
 use crate::record::periods::{DeletedDestination, DeliveryPeriods};
 use crate::record::{
-    BackfillScope, Coverage, DeadLetter, EventKind, JobProgress, JobState, Opening, PendingRepair,
-    Sink, SinkFilter, SkipReason,
+    BackfillScope, Coverage, DeadLetter, EventKind, JobProgress, Opening, PendingRepair, Sink,
+    SinkFilter, SkipReason,
 };
 use crate::space::Space;
 use crate::version_gates::{DELIVERY_PERIODS_FROM, SINK_ROUTES_FROM};
@@ -78,10 +78,8 @@ pub(super) fn record_verification(
         return Ok(());
     }
     let mut coverage = query::coverage(&work.rows, &sink)?;
-    let is_complete = result.state == JobState::Done;
     let head = journal_head(work, &sink)?;
-    coverage.differences =
-        KnownDifferences::after(coverage.differences, comparison, is_complete, head);
+    coverage.differences = KnownDifferences::after(coverage.differences, comparison, head);
     work.effects.cursors = true;
     write(work, org, id, &coverage)
 }

@@ -47,6 +47,8 @@ struct Selection {
 
 impl Verification {
     /// Compares the documents in `only`, or all of them, and adds the verdicts to `findings`.
+    ///
+    /// Adds none if it fails, because the state takes a result to cover every document that it doesn't count as skipped.
     pub(super) async fn compare(
         self: &Arc<Self>,
         only: Option<BTreeSet<DocumentId>>,

@@ -319,7 +319,7 @@ fn describe_difference(
         }
         None if are_all_listed => return None,
         None => {
-            ("unknown", "delivered, but the last verification found more differences than it lists")
+            ("unknown", "delivered, but verifications have found more differences than they list")
         }
     })
 }

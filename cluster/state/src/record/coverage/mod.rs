@@ -57,7 +57,7 @@ pub struct Coverage {
     /// The events that were delivered without their readable content, oldest first. Since version 11.
     #[n(9)]
     pub withheld: Option<Vec<WithheldContent>>,
-    /// What the last verification found and didn't repair. Since version 11.
+    /// What verifications have found and not repaired. Since version 11.
     #[n(10)]
     pub differences: Option<KnownDifferences>,
 }
