@@ -77,6 +77,11 @@ fn chosen_sinks_and_reads_get_plaintext_and_the_state_keeps_ciphertext() {
         assert_eq!(fixture.ok("document get field orders:2")["content"], stored);
         let journal = api.get("/orgs/acme/journal").await.unwrap().body;
         assert!(journal.contains(ENCRYPTED) && !journal.contains("48.1"), "{journal}");
+        // Whoever may list a sink's deliveries doesn't get its permission to decrypt.
+        let recent = format!("/orgs/acme/sinks/{sink}/recent-events");
+        fixture.wait_text(&recent, "tracks:2").await;
+        let recent = api.get(&recent).await.unwrap().body;
+        assert!(!recent.contains("48.1") && !recent.contains("SECRET"), "{recent}");
         let lines = fixture.sink_lines();
         assert!(lines.iter().all(|line| !line.contains("SECRET")), "{lines:?}");
         let is_plain = |line: &String| line.contains("48.10");

@@ -6,7 +6,8 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::support::api::{Api, ApiResponse};
-use crate::support::site::{Device, Site, run};
+use crate::support::site::{Device, Site, TIMEOUT, run};
+use crate::support::wait_for;
 
 const FIELD: &str = "/orgs/acme/formations/field";
 
@@ -134,5 +135,37 @@ fn devices_and_tracks_are_exported_and_certificates_stay_out_of_the_default_quer
             let all = output(&format!("document query field {format}"));
             assert!(all.contains("units:truck") && !all.contains("certificates:"), "{all}");
         }
+    });
+}
+
+#[test]
+fn a_track_beyond_the_export_limit_is_rejected_instead_of_cut_short() {
+    run(async || {
+        let site = Site::start(1, Vec::new()).await;
+        let api = site.cluster.any();
+        let mut truck = site.join("truck", "");
+        site.json("formation policy set field units --keep-versions 1h");
+        let track = format!("{FIELD}/documents/units:truck/versions");
+        // Together, the earlier versions exceed 16 MiB.
+        for lon in 0..20 {
+            let content = json!({"lat": 48, "lon": lon, "photo": "x".repeat(1_000_000)});
+            truck.send(&json!({"key": "units:truck", "json": content}));
+            let newest = format!("{track}?fields=lon&limit=1");
+            wait_for("the version", TIMEOUT, || async {
+                let versions = api.get(&newest).await.unwrap().json();
+                if versions[0]["content"]["lon"] == lon { Ok(()) } else { Err(versions) }
+            })
+            .await;
+        }
+
+        let export = format!("{track}/export?format=csv&fields=lon");
+        let rejection = api.get(&export).await.unwrap();
+        assert_eq!(rejection.status, 400, "{rejection:?}");
+        assert!(rejection.body.contains("export a shorter period"), "{rejection:?}");
+        let versions = api.read(&format!("{track}?fields=lon&limit=2")).await;
+        let from = &versions[1]["last_modified"];
+        let shorter = api.get(&format!("{export}&from={from}")).await.unwrap();
+        let values = shorter.body.lines().map(|line| line.rsplit(',').next().unwrap());
+        assert_eq!(Vec::from_iter(values), ["lon", "18", "19"]);
     });
 }
