@@ -76,7 +76,7 @@ mod tests {
         let with = |verdict| (0..verdicts.len()).filter(move |&number| verdicts[number] == verdict);
         let difference = |number| Difference {
             app_id: AppId::from_trusted("field"),
-            document: DocumentKey::from_trusted(&format!("orders:{number}")),
+            document: DocumentKey::from_trusted(format!("orders:{number}")),
             kind: DifferenceKind::Missing,
         };
         let count = |verdict| with(verdict).count() as u64;
