@@ -102,7 +102,7 @@ test('an operator ends a divergence that the overview counts, and erases the doc
   const south = start('south');
   south.write('cells:alpha', '{"side":"south"}');
   await user.enter(site);
-  await page.getByText(`1 document is diverged in ${org}/hill`).click();
+  await user.click(page.getByText(`1 document is diverged in ${org}/hill`));
   await user.click(user.link('cells:alpha'));
   await user.act('Keep this version…', {});
   await expect(page.getByRole('region', { name: 'Current version' })).toHaveCount(0);

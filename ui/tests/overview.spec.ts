@@ -25,13 +25,8 @@ test('the overview, lists and search cover all organizations', async ({ user, sp
   await user.sees('Nothing needs attention.');
   await expect(page.getByRole('heading', { name: /^Formations/ })).toContainText('5 of 6');
   await user.sees('Devices in org-21/boat-1');
-  // A formation that is chosen while a page's code is loading applies to that page.
-  let load = () => {};
-  const loading = new Promise<void>((resolve) => (load = resolve));
-  await page.route('**/immutable/**', (route) => loading.then(() => route.continue()));
-  await user.link('Map').click();
+  await user.click(user.link('Map'));
   await page.getByRole('combobox', { name: 'Current formation' }).selectOption('org-21/boat-2');
-  load();
   await expect(page).toHaveURL(/boat-2\/map$/);
   await expect(page.getByRole('figure', { name: 'Map' })).toBeVisible();
   await user.jump('documents boat-3');

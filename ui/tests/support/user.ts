@@ -71,10 +71,11 @@ export class User {
   async click(target: Locator | string, key = 'Enter') {
     const element = typeof target === 'string' ? this.button(target) : target;
     this.clicks++;
-    if (!this.byKeyboard) return element.click();
-    await expect(element).toBeEnabled();
-    await this.#tabTo(element);
-    await this.page.keyboard.press(key);
+    await (this.byKeyboard ? this.#pressOn(element, key) : element.click());
+    // SvelteKit follows a link only after the next frame. Until then, input would go to the page that is being left.
+    await this.page.waitForFunction(
+      () => new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve, 0, true))),
+    );
   }
 
   async fill(label: string | RegExp, text: string) {
@@ -138,6 +139,12 @@ export class User {
     const command = await this.dialog.locator('pre').innerText();
     await this.click('Cancel');
     await cluster.shell(command);
+  }
+
+  async #pressOn(element: Locator, key: string) {
+    await expect(element).toBeEnabled();
+    await this.#tabTo(element);
+    await this.page.keyboard.press(key);
   }
 
   async #step(steps: number, forward: string, back: string) {
