@@ -1,7 +1,7 @@
 <!-- @component Chooses the current formation, if there are several. Stays on the same kind of page. -->
 <script lang="ts">
   import { goto } from '$app/navigation';
-  import { navigating, page } from '$app/state';
+  import { page } from '$app/state';
   import { to } from '$lib/address';
   import { formationName, formationPage } from '$lib/formations/acts';
   import { currentFormation, readFormations, remember } from '$lib/shell/current';
@@ -13,12 +13,10 @@
 
   function choose(name: string) {
     const [org_id, app_id] = name.split('/');
-    // A page whose code is still loading would otherwise open with the earlier formation.
-    const { url, params } = navigating.to ?? page;
-    const [, , , , ofOrganization = '', , ofFormation = ''] = url.pathname.split('/');
+    const [, , , , ofOrganization = '', , ofFormation = ''] = page.url.pathname.split('/');
     remember({ org_id, app_id });
-    if (!params?.org_id) return;
-    const target = params.app_id
+    if (!page.params.org_id) return;
+    const target = page.params.app_id
       ? `${formationPage({ org_id, app_id })}/${ofFormation}`
       : to`/orgs/${org_id}/${ofOrganization}`;
     void goto(target.replace(/\/$/, ''), { keepFocus: true });
