@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Output};
 
 use crate::support::root;
 
@@ -160,6 +160,13 @@ fn every_task_is_listed_and_described() {
     );
 }
 
+fn report_failures(output: &str) -> Output {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    fs::write(&file, output).expect("the file is writable");
+    let mut script = Command::new(root().join(".ci/lib/failures"));
+    script.arg(file.path()).env("LC_ALL", "C").output().expect("the script starts")
+}
+
 #[test]
 fn the_failed_tests_of_every_runner_are_named() {
     let output = r#"<testsuites name="nextest-run">
@@ -175,10 +182,6 @@ test b::fails ... FAILED
 FAIL: test_cli (test_interfaces.Interfaces)
 events: INCOMPATIBLE
 "#;
-    let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&file, output).unwrap();
-    let run =
-        Command::new(root().join(".ci/lib/failures")).arg(file.path()).env("LC_ALL", "C").output();
     let expected = [
         "b::fails",
         "events: INCOMPATIBLE",
@@ -188,9 +191,31 @@ events: INCOMPATIBLE
         "tests/map.spec.ts:9:1 › draws a trail",
     ];
     assert_eq!(
-        String::from_utf8(run.unwrap().stdout).unwrap(),
+        String::from_utf8(report_failures(output).stdout).unwrap(),
         expected.map(|name| format!("FAILED: {name}\n")).concat()
     );
+}
+
+#[test]
+fn a_failed_browser_test_is_reported_with_its_error_and_its_line() {
+    let output = r#"  1) tests/map.spec.ts:9:1 › draws a trail
+
+    Error: expect(page).toHaveURL(expected) failed
+
+    Expected pattern: /map$/
+    Received string:  "/_/"
+    Timeout: 60000ms
+
+       9 |   await user.click('Map');
+    > 10 |   await expect(page).toHaveURL(/map$/);
+"#;
+    let expected = r#"  1) tests/map.spec.ts:9:1 › draws a trail
+    Error: expect(page).toHaveURL(expected) failed
+    Expected pattern: /map$/
+    Received string:  "/_/"
+    > 10 |   await expect(page).toHaveURL(/map$/);
+"#;
+    assert_eq!(String::from_utf8(report_failures(output).stderr).unwrap(), expected);
 }
 
 #[test]
