@@ -6,8 +6,7 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
-from json_schema import Schema, closed_objects
-from rustdoc import Json
+from json_schema import Json, Schema, closed_objects
 
 ANNOTATIONS = {"title", "description", "examples", "$comment"}
 # On a field, names the sink option without which it is never sent.

@@ -1,6 +1,5 @@
 """Compares the public interfaces with those of the last release. See docs/contributing/compatibility.md."""
 import argparse
-import gc
 import gzip
 import json
 import sys
@@ -8,6 +7,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import NamedTuple
 
+import changelog
 import command_line
 import events
 import json_schema
@@ -15,13 +15,10 @@ import listing
 import openapi
 import postgres
 import reference
-import rust_api
-from rustdoc import Json, Workspace
+from json_schema import Json
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASED = ROOT / "tests/compat/released"
-# The only crates that may offer new Rust paths.
-GROWING_CRATES = {"peat_gateway_api_types", "peat_gateway_client"}
 
 
 class Interface(NamedTuple):
@@ -48,27 +45,26 @@ def interfaces(binary: Path) -> list[Interface]:
         Interface("apply-files", lambda _: json.loads(read("docs/reference/config.schema.json")), json_schema.breaks),
         Interface("cli", lambda released: command_line.commands(run, released)),
         Interface("settings", lambda released: command_line.settings(run, [*released, *documented])),
-        Interface("rust-api", lambda _: rust_api.describe(Workspace(ROOT).crates()),
-                  lambda released, current: [*rust_api.breaks(released, current, read("docs/changelog.md")),
-                                             *rust_api.new_paths(released, current, GROWING_CRATES)]),
     ]
 
 
-def check(interfaces: list[Interface], directory: Path, record: bool) -> int:
-    """Prints the breaks, and returns the exit status."""
+def check(interfaces: list[Interface], directory: Path, listed: set[str], record: bool) -> int:
+    """Prints the breaks that aren't `listed` in the changelog, and returns the exit status."""
     status = 0
     for name, describe, breaks in interfaces:
         file = directory / f"{name}.json.gz"
         released = json.loads(gzip.decompress(file.read_bytes()))
         current = describe(released)
-        found = list(dict.fromkeys(breaks(released, current)))
-        print(f"{name}: {'INCOMPATIBLE' if found else 'compatible'}", *found, sep="\n  ", flush=True)
+        found = dict.fromkeys(f"{name}: {message}" for message in breaks(released, current))
+        unlisted = [message for message in found if message not in listed]
+        verdict = "INCOMPATIBLE" if unlisted else "breaks are listed in the changelog" if found else "compatible"
+        print(f"{name}: {verdict}", *unlisted, sep="\n  ", flush=True)
         if record:
             write(file, current)
-        elif found:
+        elif unlisted:
             status = 1
     if status:
-        print("These changes would break users of the last release. docs/contributing/compatibility.md lists the alternatives.")
+        print("These changes break users of the last release. Avoid them, or list them as docs/contributing/compatibility.md describes.")
     return status
 
 
@@ -82,6 +78,5 @@ if __name__ == "__main__":
     parser.add_argument("binary", type=Path, help="peat-gateway with the feature `full`, next to its dev and bench programs")
     parser.add_argument("--record", action="store_true", help="record the current interfaces as released")
     given = parser.parse_args()
-    # Collections would take most of the time while rustdoc's output is loaded.
-    gc.disable()
-    sys.exit(check(interfaces(given.binary.resolve()), RELEASED, given.record))
+    listed = changelog.listed_breaks(read("docs/changelog.md"))
+    sys.exit(check(interfaces(given.binary.resolve()), RELEASED, listed, given.record))

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from functools import reduce
 from typing import Any
 
+Json = Any
 Schema = dict[str, Any]
 
 LOWER_BOUNDS = ("minimum", "exclusiveMinimum", "minLength", "minItems", "minProperties")

@@ -1,4 +1,4 @@
-"""Injects changes into the gateway's real interfaces, other than the Rust API."""
+"""Injects changes into the gateway's real interfaces."""
 import contextlib
 import io
 import json
@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from functools import reduce
 from pathlib import Path
 
+import changelog
 import command_line
 import events
 import gate
@@ -17,7 +18,7 @@ import listing
 import openapi
 import postgres
 import reference
-from rustdoc import Json
+from json_schema import Json
 
 REMOVE = object()
 STRING = {"type": "string"}
@@ -192,13 +193,26 @@ class Interfaces(unittest.TestCase):
         kept = documented | {"cluster.writes_under_way_max", "PEAT_WRITES_UNDER_WAY_MAX"}
         self.assertEqual(command_line.settings(run, kept | {"gateway.gone", "gone.bind", "PEAT_GONE"}).keys(), kept)
 
-    def test_a_break_fails_the_gate_until_it_is_recorded(self) -> None:
+    def test_a_break_fails_the_gate_until_it_is_listed_or_recorded(self) -> None:
         interfaces = [gate.Interface("broken", lambda _: {}), gate.Interface("intact", lambda released: released)]
+        listed = {"broken: x: removed"}
         with tempfile.TemporaryDirectory() as directory, contextlib.redirect_stdout(io.StringIO()):
             for interface in interfaces:
                 gate.write(Path(directory, f"{interface.name}.json.gz"), {"x": []})
-            statuses = [gate.check(interfaces, Path(directory), record) for record in (False, False, True, False)]
-        self.assertEqual(statuses, [1, 1, 0, 0])
+            runs = [(set(), False), ({"intact: x: removed"}, False), (listed, False), (set(), False), (set(), True), (set(), False)]
+            statuses = [gate.check(interfaces, Path(directory), accepted, record) for accepted, record in runs]
+        self.assertEqual(statuses, [1, 1, 0, 1, 0, 0])
+
+    def test_the_changelog_lists_a_break_only_with_its_upgrade_step_and_in_the_next_release(self) -> None:
+        marker = "<!-- gate: cli: x: removed -->"
+        for text, expected in [
+            (f"## 2 (unreleased)\n\n- X is gone.\n  **Upgrade:** use y.\n  {marker}\n", {"cli: x: removed"}),
+            (f"## 2 (unreleased)\n\n- X is gone. {marker}\n- Z is gone. **Upgrade:** use y.\n", set()),
+            (f"## 2 (unreleased)\n\n- X is gone. **Upgrade:** {marker}\n\n### New\n", set()),
+            (f"## 2 (unreleased)\n\n## 1 (abc)\n\n- X is gone. **Upgrade:** use y. {marker}\n", set()),
+        ]:
+            with self.subTest(text):
+                self.assertEqual(changelog.listed_breaks(text), expected)
 
 
 def run(arguments: list[str], variables: dict[str, str]) -> str:

@@ -24,6 +24,7 @@ mod certificates;
 mod ci_scripts;
 #[cfg(feature = "oidc")]
 mod client;
+mod client_example;
 mod clock_jumps;
 mod command_line;
 mod compat;
