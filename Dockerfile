@@ -50,7 +50,7 @@ RUN sh /tmp/distroless-root /tmp/peat-gateway /distroless
 FROM scratch AS distroless
 COPY --from=distroless-root /distroless /
 ENV PATH=/usr/local/bin
-ARG VERSION=0.1.2
+ARG VERSION=0.2.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="peat-gateway" \
       org.opencontainers.image.description="Replicated control plane for Peat meshes" \
@@ -74,7 +74,7 @@ ENTRYPOINT ["/usr/local/bin/peat-gateway"]
 CMD ["serve"]
 
 FROM base
-ARG VERSION=0.1.2
+ARG VERSION=0.2.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="peat-gateway" \
       org.opencontainers.image.description="Replicated control plane for Peat meshes" \

@@ -2,7 +2,7 @@ kind: ZarfPackageConfig
 metadata:
   name: peat-gateway
   description: Replicated control plane for Peat meshes, for UDS Core
-  version: 0.1.2
+  version: 0.2.0
 
 # `zarf package create --set IMAGE=…` takes a line of a release's images.txt. See docs/operations/uds.md.
 constants:
@@ -21,7 +21,7 @@ components:
     charts:
       - name: peat-gateway
         namespace: peat-gateway
-        version: 0.1.2
+        version: 0.2.0
         localPath: chart/peat-gateway
         valuesFiles:
           - bundle/values.yaml

@@ -2,12 +2,12 @@ kind: UDSBundle
 metadata:
   name: peat-gateway
   description: Replicated control plane for Peat meshes, for clusters that run UDS Core
-  version: 0.1.2
+  version: 0.2.0
 
 packages:
   - name: peat-gateway
     path: ..
-    ref: 0.1.2
+    ref: 0.2.0
     overrides:
       peat-gateway:
         peat-gateway:
