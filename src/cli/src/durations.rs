@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 
 use clap::builder::TypedValueParser;
+use clap::error::ErrorKind;
 use clap::{Arg, Command};
 use peat_gateway_config::internal::duration::{self, Unit};
 use serde_json::Value;
@@ -11,12 +12,12 @@ pub(crate) use duration::spell_out;
 
 /// The value parser of an option whose bare number means days.
 pub(crate) const DAYS: DurationParser = DurationParser { bare: Unit::Days };
-/// The value parser of an option whose bare number means milliseconds.
+/// The value parser of an option that needs a unit, unless its name says that it is in milliseconds.
 pub(crate) const MILLISECONDS: DurationParser = DurationParser { bare: Unit::Milliseconds };
 
-/// Parses an option into milliseconds, and warns if a bare number is probably not what was meant.
+/// Parses an option into milliseconds, and rejects a bare number that would silently mean milliseconds.
 ///
-/// The warning is here, where clap supplies the option's definition, so that no command has to remember it.
+/// The check is here, where clap supplies the option's definition, so that no command has to remember it.
 #[derive(Clone, Copy)]
 pub(crate) struct DurationParser {
     bare: Unit,
@@ -39,18 +40,14 @@ impl TypedValueParser for DurationParser {
         let is_bare = value.to_str().and_then(duration::bare_number).is_some();
         // Zero is the same in every unit.
         if is_unit_hidden && is_bare && ms > 0 {
-            eprintln!("warning: {}", bare_number_warning(name, ms));
+            let message = format!(
+                "--{name} {ms} has no unit; write --{name} {ms}s for seconds, --{name} {ms}ms for milliseconds, or use \
+                 m, h or d\n"
+            );
+            return Err(clap::Error::raw(ErrorKind::ValueValidation, message).with_cmd(command));
         }
         Ok(ms)
     }
-}
-
-fn bare_number_warning(option: &str, ms: u64) -> String {
-    let meaning = match ms {
-        ..1000 => spell_out(ms),
-        _ => format!("{ms} milliseconds ({})", spell_out(ms)),
-    };
-    format!("--{option} {ms} has no unit, so it means {meaning}; add one of ms, s, m, h or d")
 }
 
 /// Converts the VALUE of `NAME=VALUE` to JSON. A duration becomes a number in the unit that the name states, and other
@@ -125,12 +122,6 @@ mod tests {
                 }
             }
         }
-    }
-
-    #[test]
-    fn warning_says_what_a_bare_number_means() {
-        assert!(bare_number_warning("for", 8).contains("it means 8 milliseconds;"));
-        assert!(bare_number_warning("for", 60_000).contains("60000 milliseconds (1 minute);"));
     }
 
     #[test]

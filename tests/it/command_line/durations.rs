@@ -35,8 +35,10 @@ impl NumericOption {
 
     /// Parses a value with the option's parser.
     fn parse(&self, text: &str) -> Result<u64, String> {
-        let value = Arg::new("value").value_parser(self.definition.get_value_parser().clone());
-        let matches = Command::new("probe").arg(value).try_get_matches_from(["probe", text]);
+        let parser = self.definition.get_value_parser().clone();
+        let value = Arg::new("value").long("value-ms").value_parser(parser);
+        let probe = Command::new("probe").arg(value);
+        let matches = probe.try_get_matches_from(["probe", "--value-ms", text]);
         let matches = matches.map_err(|error| error.to_string())?;
         Ok(*matches.get_one("value").expect("the value was given"))
     }
@@ -47,7 +49,7 @@ impl NumericOption {
         let is_time =
             value_names.iter().any(|name| ["DURATION", "SECONDS", "TIME"].contains(&name.as_str()));
         let has_unit = ["-ms", "-s", "-secs"].iter().any(|unit| self.name().ends_with(unit));
-        let is_timestamp = self.parse("2026-03-01").is_ok();
+        let is_timestamp = self.parse("2026-03-01T00:00Z").is_ok();
         (is_time && !is_timestamp) || has_unit || self.parse("90s").is_ok()
     }
 
@@ -78,24 +80,22 @@ fn every_duration_option_rejects_capital_m_with_both_remedies() {
 }
 
 #[test]
-fn a_bare_number_warns_exactly_if_it_means_milliseconds_and_the_name_does_not_say_so() {
-    let mut warned = 0;
+fn a_bare_number_never_means_milliseconds_unless_the_name_says_so() {
+    let mut rejected = 0;
     for option in duration_options() {
-        let Ok(bare) = option.parse("8") else { continue };
-        let must_warn = option.parse("8ms") == Ok(bare) && !option.name().ends_with("-ms");
-        let output = option.run("8");
-        assert!(output.code == 0 && !output.stdout.contains("has no unit"), "{output:?}");
-        if must_warn {
-            let warning = format!("--{} 8 has no unit, so it means 8 milliseconds", option.name());
-            assert!(output.stderr.contains(&warning), "{:?}: {}", option.path, output.stderr);
-            assert_eq!(option.run("8ms").stderr, "");
-            assert_eq!(option.run("0").stderr, "");
-            warned += 1;
-        } else {
-            assert_eq!(output.stderr, "", "{:?} --{}", option.path, option.name());
+        let name = option.name();
+        let output = option.run("8000");
+        if output.stderr.contains("has no unit") {
+            let replacement = format!("write --{name} 8000s for seconds, --{name} 8000ms for");
+            assert!(output.failed(2).contains(&replacement), "{:?} --{name}", option.path);
+            assert_eq!(option.run("8ms").code, 0);
+            assert_eq!(option.run("0").code, 0);
+            rejected += 1;
+        } else if output.code == 0 && !name.ends_with("-ms") {
+            assert_ne!(option.parse("8000"), option.parse("8000ms"), "{:?} --{name}", option.path);
         }
     }
-    assert!(warned >= 12, "only {warned} options warn");
+    assert!(rejected >= 12, "only {rejected} options reject it");
 }
 
 #[test]
