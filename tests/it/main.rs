@@ -32,6 +32,7 @@ mod completeness;
 mod content;
 mod crash_delivery;
 mod cryptography;
+mod defaults;
 mod delivery;
 mod dev_command;
 mod durability;

@@ -12,8 +12,21 @@ const UNIX_SECONDS: Range<i128> = 1_000_000_000..10_000_000_000;
 /// A longer text isn't a time, in bytes.
 const TEXT_BYTES_MAX: usize = 64;
 
+/// A date or a time as it was written.
+pub struct WrittenTime {
+    /// The Unix time in ns. Without a zone, the text counts as UTC.
+    pub unix_ns: i128,
+    /// Whether the text has an offset, `Z` or `UTC`.
+    pub has_zone: bool,
+}
+
 /// Parses a date or a time that starts with its year into a Unix time in ns. Without an offset, it is UTC.
 pub fn parse(text: &str) -> Option<i128> {
+    read(text).map(|time| time.unix_ns)
+}
+
+/// Parses a date or a time that starts with its year.
+pub fn read(text: &str) -> Option<WrittenTime> {
     let text = text.trim();
     if text.len() > TEXT_BYTES_MAX || !matches!(text.as_bytes().get(4), Some(b'-' | b'/')) {
         return None;
@@ -23,6 +36,7 @@ pub fn parse(text: &str) -> Option<i128> {
     let (date, rest) = text.split_once('T').unwrap_or((&text, "00:00"));
     let (clock, zone) = rest.split_at(rest.find(['Z', '+', '-']).unwrap_or(rest.len()));
     let seconds = if clock.len() == "00:00".len() { ":00" } else { "" };
+    let has_zone = !zone.is_empty();
     let zone = match (zone.len(), zone.split_at_checked(3)) {
         (0, _) => "Z".to_owned(),
         (3, _) => format!("{zone}:00"),
@@ -30,7 +44,7 @@ pub fn parse(text: &str) -> Option<i128> {
         _ => zone.to_owned(),
     };
     let time = OffsetDateTime::parse(&format!("{date}T{clock}{seconds}{zone}"), &Rfc3339);
-    time.ok().map(OffsetDateTime::unix_timestamp_nanos)
+    Some(WrittenTime { unix_ns: time.ok()?.unix_timestamp_nanos(), has_zone })
 }
 
 /// Converts a Unix time in s, ms, µs or ns to ns; `None` if the number isn't a recent time in any of these units.

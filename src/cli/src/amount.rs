@@ -1,5 +1,6 @@
 //! Parses and formats sizes and times, and abbreviates durations for tables.
 
+use chrono::{DateTime, Local, TimeZone as _};
 use peat_gateway_api_types::internal::times;
 use peat_gateway_config::internal::duration;
 use time::OffsetDateTime;
@@ -22,13 +23,50 @@ const SIZES: &[(u64, &[&str])] = &[
 ];
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
-/// Parses a timestamp into Unix milliseconds. A time without an offset is UTC, as in table output.
+/// Parses a timestamp into Unix milliseconds.
 ///
 /// # Errors
-/// The text is not a date or time. The message completes "invalid value: …".
+/// The text is not a date or time, or it is [ambiguous](require_zone). The message completes "invalid value: …".
 pub(super) fn timestamp(text: &str) -> Result<u64, String> {
-    times::parse(text).and_then(|nanos| u64::try_from(nanos / 1_000_000).ok())
-        .ok_or_else(|| "expected the year first, such as 2026-03-01, '2026-03-01 14:30' (UTC) or 2026-03-01T14:30:00+01:00".to_owned())
+    require_zone(text)?;
+    times::parse(text).and_then(|nanos| u64::try_from(nanos / 1_000_000).ok()).ok_or_else(|| {
+        "expected the year first, such as '2026-03-01 14:30 UTC' or 2026-03-01T14:30+01:00"
+            .to_owned()
+    })
+}
+
+/// Rejects a time without a zone, unless this machine's clock shows UTC at that time. Tables show UTC and the wall clock
+/// doesn't, so either could be meant.
+fn require_zone(text: &str) -> Result<(), String> {
+    let without_zone = times::read(text).filter(|time| !time.has_zone);
+    let ms = without_zone.and_then(|time| i64::try_from(time.unix_ns / 1_000_000).ok());
+    let Some(written) = ms.and_then(DateTime::from_timestamp_millis) else { return Ok(()) };
+    let written = written.naive_utc();
+    let offset = Local.offset_from_local_datetime(&written).earliest();
+    let offset = offset.unwrap_or_else(|| Local.offset_from_utc_datetime(&written));
+    if offset.local_minus_utc() == 0 {
+        return Ok(());
+    }
+    let time = written.format("%Y-%m-%dT%H:%M:%S%.f");
+    Err(format!("the time has no zone; write {time}{offset} for local time, or {time}Z for UTC"))
+}
+
+/// Accepts a query's filter, unless it orders by a time that is [ambiguous](require_zone).
+///
+/// # Errors
+/// The message completes "invalid value: …".
+pub(super) fn filter(text: &str) -> Result<String, String> {
+    // Quoted text and the rest alternate. An escaped quote or backslash isn't part of any time.
+    let unescaped = text.replace(r"\\", "_").replace(r#"\""#, "_");
+    let parts = Vec::from_iter(unescaped.split('"'));
+    for pair in parts.chunks_exact(2) {
+        let before = pair[0].trim_end().to_ascii_lowercase();
+        let orders = ["<", "<=", ">", ">=", " lt", " le", " gt", " ge"];
+        if orders.iter().any(|operator| before.ends_with(operator)) {
+            require_zone(pair[1])?;
+        }
+    }
+    Ok(text.to_owned())
 }
 
 /// Parses a [`timestamp`], or a duration with a unit as that long ago.
@@ -42,6 +80,7 @@ pub(super) fn past(text: &str) -> Result<u64, String> {
             Ok(peat_gateway_host::clock::unix_ms().saturating_sub(ms))
         }
         Ok(_) | Err(duration::Error::Malformed) => {
+            require_zone(text)?;
             timestamp(text).map_err(|expected| format!("{expected}; or how long ago, such as 24h"))
         }
         Err(error) => Err(error.to_string()),

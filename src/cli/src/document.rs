@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::fields::{columns, field};
 use super::leading::FormationArgument;
-use super::newest::{PAGE_ITEMS_MAX, Pages};
+use super::newest::{PAGE_ITEMS_MAX, Pages, note_cut_short};
 use super::output::{Column, Format};
 use super::wait;
 use super::{
@@ -150,7 +150,7 @@ struct Version {
     /// Show the document as of these comma-separated change hashes
     #[arg(long, value_name = "HASHES")]
     heads: Option<String>,
-    /// Show the document as of this time, such as '2026-03-01 14:30' (UTC), or this long ago, such as 24h
+    /// Show the document as of this time, such as '2026-03-01 14:30 UTC', or this long ago, such as 24h
     #[arg(long, value_name = "TIME", value_parser = amount::past, conflicts_with_all = ["heads", "stored"])]
     at: Option<u64>,
     /// Show an attachment record, or the payload of a message of peat-node's NATS bridge, as JSON
@@ -229,7 +229,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             if sorts_here {
                 rows.sort_by_cached_key(|row| field!(SummaryView: last_modified).decode(row));
                 rows.reverse();
-                rows.truncate(lines);
+                if rows.len() > lines {
+                    note_cut_short(lines);
+                    rows.truncate(lines);
+                }
             }
             if !newest_first {
                 rows = context.by_name(COLUMNS, &rows);

@@ -14,7 +14,7 @@ use peat_gateway_client::requests;
 use serde_json::{Value, json};
 
 use super::leading::FormationArgument;
-use super::newest::PAGE_ITEMS_MAX;
+use super::newest::{PAGE_ITEMS_MAX, note_cut_short};
 use super::output::{self, Column, Format};
 use super::{Context, Failure, amount};
 
@@ -36,7 +36,7 @@ pub(super) struct Query {
     prefix: Option<String>,
     /// Condition on fields, such as 'battery < 20 and status = "active"'; the operators are =, !=, <, <=, >, >=,
     /// co (contains), sw (starts with), ew (ends with) and pr (present)
-    #[arg(long, visible_alias = "where", value_name = "CONDITION")]
+    #[arg(long, visible_alias = "where", value_name = "CONDITION", value_parser = amount::filter)]
     filter: Option<String>,
     /// Only documents whose key or values contain each of these words
     #[arg(long, value_name = "WORDS")]
@@ -50,7 +50,7 @@ pub(super) struct Query {
     /// Comma-separated fields to sort by, each with a leading `-` for descending order [default: the key]
     #[arg(long, value_name = "PATHS", allow_hyphen_values = true)]
     sort: Option<String>,
-    /// Query the documents as of this time, such as '2026-03-01 14:30' (UTC), or this long ago, such as 24h
+    /// Query the documents as of this time, such as '2026-03-01 14:30 UTC', or this long ago, such as 24h
     #[arg(long, value_name = "TIME", value_parser = amount::past)]
     at: Option<u64>,
     /// Maximum number of documents to list [default: all]
@@ -64,7 +64,7 @@ pub(super) struct Query {
 /// The options of `document history`.
 #[derive(Args, Debug)]
 pub(super) struct VersionOptions {
-    /// Only versions that were current at this time or later, such as '2026-03-01 14:30' (UTC), or 24h
+    /// Only versions that were current at this time or later, such as '2026-03-01 14:30 UTC', or 24h
     #[arg(long, value_name = "TIME", value_parser = amount::past)]
     from: Option<u64>,
     /// Only versions that were observed by this time
@@ -130,6 +130,9 @@ impl Query {
             }
         }
         warn(warnings);
+        if cursor.is_some() {
+            note_cut_short(lines);
+        }
         if !is_complete {
             eprintln!("{INCOMPLETE}");
         }
@@ -166,7 +169,8 @@ impl VersionOptions {
             let request = request.query(&self.query()).query(&format);
             return copy_to_stdout(context.client.stream(request).await?).await;
         }
-        let rows = self.fetch(context, target, self.lines).await?;
+        let mut rows = self.fetch(context, target).await?;
+        rows.truncate(self.lines);
         print(context, ("FROM", "/received_from"), self.fields.as_deref(), &rows)
     }
 
@@ -179,7 +183,7 @@ impl VersionOptions {
         if context.format == Format::Json || self.fields.is_some() || self.format.is_some() {
             return self.run(context, target).await;
         }
-        let versions = self.fetch(context, target, self.lines.saturating_add(1)).await?;
+        let versions = self.fetch(context, target).await?;
         if versions.len() == 1 && self.from.is_none() && self.until.is_none() {
             eprintln!(
                 "no earlier version is known; a latest-only document needs `formation policy update --keep-versions`"
@@ -205,12 +209,13 @@ impl VersionOptions {
         query
     }
 
+    /// Returns the versions to list and, if there is one, the version before them.
     async fn fetch(
         &self,
         context: &Context,
         DocumentRef { org, app, key }: DocumentRef<'_>,
-        lines: usize,
     ) -> Result<Vec<ObservedVersion>, Failure> {
+        let lines = self.lines.saturating_add(1);
         let query = self.query();
         let mut rows = Vec::new();
         let mut cursor = None;
@@ -224,6 +229,9 @@ impl VersionOptions {
             if cursor.is_none() {
                 break;
             }
+        }
+        if rows.len() > self.lines {
+            note_cut_short(self.lines);
         }
         Ok(rows)
     }

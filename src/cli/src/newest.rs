@@ -15,7 +15,7 @@ pub(super) const PAGE_ITEMS_MAX: usize = 1000;
 pub(super) struct Pages<T>(Vec<Response<Vec<T>>>);
 
 impl<T> Pages<T> {
-    /// Fetches at most `lines` items. `position` is the query parameter that selects a page, and `request` builds a
+    /// Fetches at most `lines` items, and says if there are more. `position` is the query parameter that selects a page, and `request` builds a
     /// page's request from its limit and its position.
     pub(super) async fn fetch<P: FromStr>(
         client: &Client,
@@ -32,7 +32,11 @@ impl<T> Pages<T> {
             count += items(page.json()).len();
             next = page.next_parameter(position.name()).and_then(|text| text.parse().ok());
             pages.push(page);
-            if next.is_none() || count >= lines {
+            if next.is_none() {
+                return Ok(Self(pages));
+            }
+            if count >= lines {
+                note_cut_short(lines);
                 return Ok(Self(pages));
             }
         }
@@ -52,6 +56,11 @@ impl<T> Pages<T> {
     pub(super) fn exact(&self) -> ExactJson {
         ExactJson::Array(self.0.iter().flat_map(|page| page.exact().into_items()).collect())
     }
+}
+
+/// Says that a list may have more than the items that are printed. It goes to stderr, so that JSON stays valid.
+pub(super) fn note_cut_short(lines: usize) {
+    eprintln!("note: the list is cut short after {lines}; raise --lines (-n) for more");
 }
 
 /// Fetches one page of a list, and checks that it is a list, so that another response can't pass for an empty page.

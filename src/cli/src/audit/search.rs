@@ -62,7 +62,7 @@ pub(super) struct Conditions {
     /// Only entries whose target or details contain this text, such as a key or a reason
     #[arg(long)]
     text: Option<String>,
-    /// Only entries written at or after this time, such as 2026-03-01 or '2026-03-01 14:30' (UTC)
+    /// Only entries written at or after this time, such as '2026-03-01 14:30 UTC'
     #[arg(long, value_name = "TIME", value_parser = amount::timestamp)]
     from: Option<u64>,
     /// Only entries written before this time

@@ -1,0 +1,3 @@
+//! With default settings, nothing gives a wrong result, loses data or leaks.
+
+mod listings;
