@@ -61,11 +61,11 @@ impl Confirm {
 /// The options of commands whose changes can expose data, drop events or undo an operator's decision.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct Warnings {
-    /// Don't ask before a change that exposes a redacted field, widens a filter, drops undelivered events, or re-enables
-    /// what an operator disabled
+    /// Make a change although it exposes data, weakens security, drops events or files, or re-enables what an operator
+    /// disabled. Without a terminal, such a change needs this option
     #[arg(long, short)]
     yes: bool,
-    /// Fail instead of making such a change
+    /// Fail on any warning, instead of asking
     #[arg(long)]
     fail_on_warning: bool,
 }
@@ -76,30 +76,55 @@ impl Warnings {
         self.yes || self.fail_on_warning
     }
 
-    /// Prints warnings on stderr, and continues as [`Warnings::confirm`].
+    /// Prints the warnings of a dangerous change on stderr, and requires consent if there are any.
+    ///
+    /// # Errors
+    /// As for [`Warnings::check`] and [`Warnings::require`].
     pub(crate) fn print_and_confirm(self, warnings: &[String]) -> Result<(), Failure> {
         for warning in warnings {
             eprintln!("warning: {}", replace_invisible(warning));
         }
-        self.confirm(warnings.len(), true)
+        self.check(warnings.len())?;
+        if warnings.is_empty() { Ok(()) } else { self.require() }
     }
 
-    /// Decides whether to continue after this many warnings.
-    ///
-    /// # Errors
-    /// `--fail-on-warning` is set, or the operator declined.
-    pub(crate) fn confirm(self, count: usize, may_ask: bool) -> Result<(), Failure> {
+    /// Fails if there are warnings and `--fail-on-warning` is set.
+    pub(crate) fn check(self, count: usize) -> Result<(), Failure> {
         if count > 0 && self.fail_on_warning {
             let message = format!(
                 "--fail-on-warning is set, and there are warnings ({count}); nothing was changed"
             );
             return Err(Failure::new(Exit::Refused, message));
         }
-        ask(self.yes || count == 0 || !may_ask).map(drop)
+        Ok(())
+    }
+
+    /// Calls [`require`] with `--yes`.
+    pub(crate) fn require(self) -> Result<(), Failure> {
+        require(self.yes)
+    }
+
+    /// Calls [`ask`] with `--yes`.
+    pub(crate) fn ask(self) -> Result<(), Failure> {
+        ask(self.yes).map(drop)
     }
 }
 
+/// Requires the operator's consent to a change that exposes data, weakens security, undoes a suspension, or deletes
+/// stored data as a side effect. Nobody reads a script's warnings, so a script has to pass `--yes`.
+///
+/// # Errors
+/// The operator declined, or can't be asked.
+pub(super) fn require(yes: bool) -> Result<(), Failure> {
+    if ask(yes)? {
+        return Ok(());
+    }
+    let message = "this needs a confirmation, and there is no terminal; nothing was changed. To confirm, add --yes";
+    Err(Failure::new(Exit::Refused, message))
+}
+
 /// Asks whether to continue, unless `yes` is set or there is no terminal. Returns whether the operator confirmed.
+/// This is for a command that does what its name says, such as revoking or deleting. Others use [`require`].
 ///
 /// # Errors
 /// The operator declined.

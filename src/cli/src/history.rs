@@ -69,7 +69,7 @@ pub(crate) async fn set_retention(
     }
     if retention.is_stricter_than(current.as_ref()) {
         eprintln!("{}", warning(org, retention));
-        confirm::ask(is_confirmed)?;
+        confirm::require(is_confirmed)?;
     }
     let request = requests::set_history_retention(org, &retention).if_match(if_match);
     print(context, context.client.send(request).await?.json())

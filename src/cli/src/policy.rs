@@ -136,7 +136,7 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
     let response = context.client.send(requests::get_policies(org, &app)).await?;
     let stored = response.decode()?;
     let mut body = PoliciesBody::new(stored.policies.clone(), matches!(verb, Verb::Preset { .. }));
-    let mut must_ask = false;
+    let mut resets_options = false;
     let is_confirmed = match verb {
         Verb::List { .. } => return print(context, &stored),
         Verb::Preset { yes, .. } => yes,
@@ -170,7 +170,7 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
                     reset.join(", ")
                 );
                 eprintln!("warning: {}", replace_invisible(&warning));
-                must_ask = true;
+                resets_options = true;
             }
             insert(&mut body.policies, rule);
             yes
@@ -200,9 +200,10 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
                 eprintln!("  {}: {limit}", replace_invisible(&rule.collection));
             }
         }
-        must_ask = true;
+        confirm::require(is_confirmed)?;
+    } else if resets_options {
+        confirm::ask(is_confirmed)?;
     }
-    confirm::ask(is_confirmed || !must_ask)?;
     let request = requests::set_policies(org, &app, &body).if_match(Some(stored.revision));
     print(context, &context.client.call(request).await?)
 }

@@ -1,3 +1,4 @@
 //! With default settings, nothing gives a wrong result, loses data or leaks.
 
+mod confirmations;
 mod listings;

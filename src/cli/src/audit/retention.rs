@@ -29,7 +29,7 @@ pub(super) async fn run(
             eprintln!(
                 "This permanently removes the audit entries that are older than {age}. `audit export` saves them first."
             );
-            confirm::ask(is_confirmed)?;
+            confirm::require(is_confirmed)?;
         }
         let mut body = AuditRetentionBody::default();
         body.max_age_ms = max_age_ms;

@@ -173,18 +173,29 @@ pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), Failure> {
     let mut plan = checked_plan(&desired, &live, Options { prune, update_secrets })?;
     let prepared = check::prepare(&client, &desired, &live, &mut plan, confirmed).await;
     report.plan(&plan)?;
-    let written = plan.changes.iter().filter_map(Change::declared);
-    let count = written.flat_map(variables::warnings).count()
-        + plan.changes.iter().map(|change| change.warnings.len()).sum::<usize>();
-    let result = match prepared
-        .and_then(|secrets| warnings.confirm(count, !dry_run).map(|()| secrets))
-    {
+    let confirmed_plan = |secrets| confirm_plan(&plan, warnings, dry_run).map(|()| secrets);
+    let result = match prepared.and_then(confirmed_plan) {
         Err(failure) => Err(failure),
         Ok(_) if dry_run => report.line("Dry run: nothing was changed."),
         Ok(secrets) => Box::pin(execute(&client, &plan, &secrets, confirmed, &mut report)).await,
     };
     report.finish(&plan)?;
     result
+}
+
+/// Decides whether to continue after the plan's warnings.
+fn confirm_plan(plan: &Plan<'_>, warnings: Warnings, is_dry_run: bool) -> Result<(), Failure> {
+    let written = plan.changes.iter().filter_map(Change::declared);
+    let count = written.flat_map(variables::warnings).count()
+        + plan.changes.iter().map(|change| change.warnings.len()).sum::<usize>();
+    warnings.check(count)?;
+    if is_dry_run || count == 0 {
+        Ok(())
+    } else if plan.changes.iter().any(|change| change.is_dangerous) {
+        warnings.require()
+    } else {
+        warnings.ask()
+    }
 }
 
 impl DiffArguments {

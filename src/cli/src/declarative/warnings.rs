@@ -1,8 +1,9 @@
-//! Finds the changes that expose data, drop events, or undo what an operator has done outside the files.
+//! Finds the changes that expose data, weaken security, drop events, or undo what an operator has done outside the files.
 
 use peat_gateway_api_types::query::DryRunQuery;
-use peat_gateway_api_types::{SinkDecoding, SinkUpdatePreview, Status};
+use peat_gateway_api_types::{FormationSpec, Policy, SinkDecoding, SinkUpdatePreview, Status};
 use peat_gateway_client::{Client, Error, requests};
+use peat_gateway_state::record::SESSION_IDLE_MS;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
@@ -26,29 +27,66 @@ pub(super) async fn add(client: &Client, change: &mut Change<'_>) -> Result<(), 
                 .call(request)
                 .await?
                 .map_or(0, |one| one.undelivered_events + one.dead_letters);
-            change.warnings.extend((lost > 0).then(|| {
+            change.add_dangers((lost > 0).then(|| {
                 format!("drops undelivered events ({lost}); if the sink was renamed, set `renamed_from` on the new one")
             }));
         }
         (Action::Update(..), _, Spec::Sink(sink)) => {
             let SinkUpdatePreview { warnings, backfill_reason, .. } =
                 preview(client, org, &stored.id, &sink_patch(change, sink)).await?;
-            change.warnings = warnings;
+            change.add_dangers(warnings);
             change.backfill_reason = backfill_reason;
         }
-        (Action::Update(..), Spec::Formation(old), Spec::Formation(new))
-            if old.status == Some(Status::Suspended) && new.status == Some(Status::Active) =>
-        {
-            change.warnings.push("resumes the formation, which an operator suspended".to_owned());
+        (Action::Update(..), Spec::Formation(old), Spec::Formation(new)) => {
+            change.add_dangers(formation_dangers(old, new));
         }
         (Action::Update(..), Spec::Provider(old), Spec::Provider(new))
             if !old.enabled && new.enabled =>
         {
-            change.warnings.push("enables the provider, which an operator disabled".to_owned());
+            change.add_dangers(["enables the provider, which an operator disabled".to_owned()]);
         }
         _ => {}
     }
     Ok(())
+}
+
+fn formation_dangers(old: &FormationSpec, new: &FormationSpec) -> Vec<String> {
+    let mut dangers = Vec::new();
+    if old.status == Some(Status::Suspended) && new.status == Some(Status::Active) {
+        dangers.push("resumes the formation, which an operator suspended".to_owned());
+    }
+    let strictness = |spec: &FormationSpec| match spec.enrollment_policy.unwrap_or_default() {
+        Policy::Open => 0,
+        Policy::Controlled => 1,
+        Policy::Strict => 2,
+    };
+    if strictness(new) < strictness(old) {
+        dangers.push("admits devices that the current enrollment policy doesn't".to_owned());
+    }
+    dangers
+}
+
+/// Describes how the security settings `to` are weaker than `from`. Null stands for a field's default.
+fn security_dangers(from: &Value, to: &Value) -> Vec<String> {
+    let idle_ms = |values: &Value| values["session_idle_ms"].as_u64().unwrap_or(SESSION_IDLE_MS);
+    let admin_idle_ms = |values: &Value| {
+        values["admin_session_idle_ms"].as_u64().unwrap_or(u64::MAX).min(idle_ms(values))
+    };
+    let is_removed = |field: &str| from[field].is_string() && !to[field].is_string();
+    let dangers = [
+        (
+            idle_ms(to) > idle_ms(from) || admin_idle_ms(to) > admin_idle_ms(from),
+            "lets idle sessions last longer",
+        ),
+        (is_removed("sign_in_notice"), "removes the sign-in notice"),
+        (is_removed("banner_text"), "removes the classification banner"),
+        (
+            from["require_fips"] == true && to["require_fips"] != true,
+            "stops requiring the FIPS build",
+        ),
+    ];
+    let found = dangers.into_iter().filter(|(applies, _)| *applies);
+    found.map(|(_, danger)| danger.to_owned()).collect()
 }
 
 /// Adds the warnings of a change to a setting. Returns a problem if the change deletes history that exists.
@@ -71,7 +109,14 @@ pub(super) fn add_of_setting(
         && let Ok(from) = SinkDecoding::deserialize(&from)
         && let Ok(to) = SinkDecoding::deserialize(&to)
     {
-        change.warnings = decoding_warnings(&sink.clone().with_credentials(None), from, to);
+        change.add_dangers(decoding_warnings(&sink.clone().with_credentials(None), from, to));
+    }
+    match setting.declaration.key {
+        "security" => change.add_dangers(security_dangers(&from, &to)),
+        "audit_forwarding" if matches!(change.action, Action::Delete(_)) => {
+            change.add_dangers(["stops forwarding the audit log".to_owned()]);
+        }
+        _ => {}
     }
     let exists = org
         .as_ref()

@@ -20,21 +20,23 @@ use crate::input::{from_json, from_secret_json, json_problem, one_of, stored_set
 
 /// The first line of a NATS .creds file.
 const CREDS_FILE: &str = "-----BEGIN NATS USER JWT-----";
+/// The value that removes one of a filter's lists. It isn't the empty string, which an unset variable would give.
+const ALL: &str = "*";
 
 #[derive(Args, Debug)]
 pub(crate) struct Destination {
     #[command(flatten)]
     settings: SinkSettings,
-    /// Only events from these comma-separated formations; can be repeated
+    /// Only events from these comma-separated formations, or '*' for all; can be repeated
     #[arg(long = "formation", value_name = "FORMATION", value_delimiter = ',')]
     formations: Vec<String>,
-    /// Only documents in these comma-separated collections; can be repeated
+    /// Only documents in these comma-separated collections, or '*' for all; can be repeated
     #[arg(long = "collection", value_name = "NAME", value_delimiter = ',')]
     collections: Vec<String>,
-    /// Only events of these comma-separated kinds (change, snapshot, tombstone)
+    /// Only events of these comma-separated kinds (change, snapshot, tombstone), or '*' for all
     #[arg(long = "kind", value_name = "KIND", value_delimiter = ',')]
     kinds: Vec<String>,
-    /// Only documents whose key has one of these comma-separated prefixes
+    /// Only documents whose key has one of these comma-separated prefixes, or '*' for all
     #[arg(long = "key-prefix", value_name = "TEXT", value_delimiter = ',')]
     key_prefixes: Vec<String>,
     /// Whether a rejected event blocks later events for the same document (strict, the default) or not
@@ -94,8 +96,8 @@ impl Destination {
     ) -> Result<SinkSpec, Failure> {
         let mut spec = SinkSpec::default();
         spec.credentials = self.credentials(environment)?;
-        spec.filter = self.filter()?;
         let json = stored.unwrap_or(&Value::Null);
+        spec.filter = self.filter(json)?;
         let old_options: SinkOptions = stored_setting(&json["options"])?.unwrap_or_default();
         let mut options = old_options.clone();
         let redacted = stored_setting(field!(SinkView: redact).json(json))?.unwrap_or_default();
@@ -127,17 +129,24 @@ impl Destination {
         lists.iter().any(|list| !list.is_empty())
     }
 
-    fn filter(&self) -> Result<Option<Filter>, Failure> {
+    /// Returns the `stored` sink's filter with the lists that have a flag replaced, if any has one.
+    fn filter(&self, stored: &Value) -> Result<Option<Filter>, Failure> {
         if !self.has_filter() {
             return Ok(None);
         }
-        let kinds =
-            self.kinds.iter().map(|kind| from_json("--kind", trim(kind).to_lowercase().into()));
+        let old: Filter = stored_setting(&stored["filter"])?.unwrap_or_default();
+        let given = |list: &[String]| match list {
+            [] => None,
+            [all] if trim(all) == ALL => Some(Vec::new()),
+            _ => Some(trimmed(list)),
+        };
+        let kind = |kind: String| from_json("--kind", kind.to_lowercase().into());
+        let kinds = given(&self.kinds).map(|kinds| kinds.into_iter().map(kind).collect());
         Ok(Some(Filter {
-            app_ids: trimmed(&self.formations),
-            collections: trimmed(&self.collections),
-            kinds: kinds.collect::<Result<_, _>>()?,
-            key_prefixes: trimmed(&self.key_prefixes),
+            app_ids: given(&self.formations).unwrap_or(old.app_ids),
+            collections: given(&self.collections).unwrap_or(old.collections),
+            kinds: kinds.transpose()?.unwrap_or(old.kinds),
+            key_prefixes: given(&self.key_prefixes).unwrap_or(old.key_prefixes),
         }))
     }
 

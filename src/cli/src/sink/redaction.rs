@@ -10,23 +10,27 @@ use crate::input::trimmed;
 
 #[derive(Args, Debug, Default, PartialEq)]
 pub(super) struct FieldLists {
-    /// Remove these comma-separated fields, such as owner.email, from events; can be repeated. Replaces the
-    /// sink's list of dropped fields
-    #[arg(long = "drop-field", value_name = "PATH", value_delimiter = ',')]
+    /// Remove these comma-separated fields, such as owner.email, from events, besides those that the sink already
+    /// drops; can be repeated
+    #[arg(
+        long = "drop-field",
+        visible_alias = "add-drop-field",
+        value_name = "PATH",
+        value_delimiter = ','
+    )]
     drop: Vec<String>,
-    /// Replace the values of these comma-separated fields with a keyed hash; can be repeated. Replaces the
-    /// sink's list of hashed fields
-    #[arg(long = "hash-field", value_name = "PATH", value_delimiter = ',')]
+    /// Replace the values of these comma-separated fields with a keyed hash, besides those that the sink already
+    /// hashes; can be repeated
+    #[arg(
+        long = "hash-field",
+        visible_alias = "add-hash-field",
+        value_name = "PATH",
+        value_delimiter = ','
+    )]
     hash: Vec<String>,
     /// Deliver only these comma-separated fields; can be repeated. Replaces the sink's list of kept fields
     #[arg(long = "keep-field", value_name = "PATH", value_delimiter = ',')]
     keep: Vec<String>,
-    /// Add to the dropped fields
-    #[arg(long = "add-drop-field", value_name = "PATH", value_delimiter = ',')]
-    add_drop: Vec<String>,
-    /// Add to the hashed fields
-    #[arg(long = "add-hash-field", value_name = "PATH", value_delimiter = ',')]
-    add_hash: Vec<String>,
     /// Add to the kept fields
     #[arg(long = "add-keep-field", value_name = "PATH", value_delimiter = ',')]
     add_keep: Vec<String>,
@@ -45,8 +49,8 @@ pub(super) struct FieldLists {
 }
 
 impl FieldLists {
-    /// Returns the redacted fields, if a flag changes any list, and updates the kept ones. A list without a flag keeps
-    /// its stored value, so that hashing one field doesn't stop another from being dropped.
+    /// Returns the redacted fields, if a flag changes any list, and updates the kept ones. A dropped or hashed field
+    /// stays so until it is named for removal.
     pub(super) fn apply(
         &self,
         RedactedFields { mut drop, mut hash }: RedactedFields,
@@ -55,9 +59,16 @@ impl FieldLists {
         if *self == Self::default() {
             return Ok(None);
         }
-        self.edit("drop", &mut drop, [&self.drop, &self.add_drop, &self.remove_drop])?;
-        self.edit("hash", &mut hash, [&self.hash, &self.add_hash, &self.remove_hash])?;
-        self.edit("keep", keep, [&self.keep, &self.add_keep, &self.remove_keep])?;
+        if self.clear_redaction {
+            drop.clear();
+            hash.clear();
+        }
+        if self.clear_redaction || !self.keep.is_empty() {
+            *keep = trimmed(&self.keep);
+        }
+        edit("drop", &mut drop, &self.drop, &self.remove_drop)?;
+        edit("hash", &mut hash, &self.hash, &self.remove_hash)?;
+        edit("keep", keep, &self.add_keep, &self.remove_keep)?;
         if keep.is_empty() && !self.remove_keep.is_empty() {
             return Err(invalid(
                 "without any kept field, all fields are delivered; for that, use --clear-redaction",
@@ -65,27 +76,24 @@ impl FieldLists {
         }
         Ok(Some(RedactedFields { drop, hash }))
     }
+}
 
-    fn edit(
-        &self,
-        name: &str,
-        list: &mut Vec<String>,
-        [all, add, remove]: [&[String]; 3],
-    ) -> Result<(), Failure> {
-        if self.clear_redaction || !all.is_empty() {
-            *list = trimmed(all);
+fn edit(
+    name: &str,
+    list: &mut Vec<String>,
+    add: &[String],
+    remove: &[String],
+) -> Result<(), Failure> {
+    for field in trimmed(add) {
+        if !list.contains(&field) {
+            list.push(field);
         }
-        for field in trimmed(add) {
-            if !list.contains(&field) {
-                list.push(field);
-            }
-        }
-        for field in remove.iter().map(|field| trim(field)) {
-            let at = list.iter().position(|listed| listed == field);
-            list.remove(at.ok_or_else(|| {
-                invalid(format!("--remove-{name}-field: the list doesn't contain '{field}'"))
-            })?);
-        }
-        Ok(())
     }
+    for field in remove.iter().map(|field| trim(field)) {
+        let at = list.iter().position(|listed| listed == field);
+        list.remove(at.ok_or_else(|| {
+            invalid(format!("--remove-{name}-field: the list doesn't contain '{field}'"))
+        })?);
+    }
+    Ok(())
 }

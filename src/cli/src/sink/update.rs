@@ -1,7 +1,7 @@
 //! `sink update`: shows the consequences of a change before making it.
 
 use clap::Args;
-use peat_gateway_api_types::{SinkSpec, SinkUpdatePreview};
+use peat_gateway_api_types::{SinkSpec, SinkUpdatePreview, SinkView};
 use peat_gateway_client::requests::{self, specs};
 use peat_gateway_client::{Client, Error};
 use peat_gateway_config::Process;
@@ -9,6 +9,7 @@ use peat_gateway_config::Process;
 use super::destination::Destination;
 use super::{Target, coverage, print};
 use crate::confirm::Warnings;
+use crate::fields::field;
 use crate::kept_credentials::{GivenCredentials, explain_earlier_release};
 use crate::{Context, Exit, Failure, exit_of};
 
@@ -36,6 +37,10 @@ pub(super) async fn run(context: &Context, org: &str, update: Update) -> Result<
         let list = requests::get_credential_names(org, &sink);
         patch.keep_credentials = given.to_keep(&context.client, list).await?;
     }
+    // These repeat stored values, and would undo a concurrent update, such as one that drops another field.
+    let repeats_stored = patch.filter.is_some() || patch.redact.is_some();
+    let revision = field!(SinkView: revision).decode(stored.json());
+    let if_match = if_match.or_else(|| revision.filter(|_| repeats_stored));
     let found = preview(&context.client, org, &sink, &patch).await?;
     let sentences: Vec<String> =
         found.warnings.iter().map(|warning| format!("the update {warning}")).collect();

@@ -41,8 +41,9 @@ pub(super) struct Change<'s> {
     pub(super) secrets: SecretPlan<'s>,
     /// Why the change can't be made in place, and what to do instead.
     pub(super) conflict: Option<String>,
-    /// The ways in which the change exposes data, drops events or undoes an operator's decision.
     pub(super) warnings: Vec<String>,
+    /// Whether a warning says that the change exposes data, weakens security, drops events or undoes an operator's decision.
+    pub(super) is_dangerous: bool,
     /// Why a sink will need a backfill.
     pub(super) backfill_reason: Option<String>,
 }
@@ -128,7 +129,16 @@ impl<'s> Change<'s> {
             secrets: SecretPlan::default(),
             conflict: None,
             warnings: Vec::new(),
+            is_dangerous: false,
             backfill_reason: None,
+        }
+    }
+
+    /// Adds warnings that need the operator's consent.
+    pub(super) fn add_dangers(&mut self, dangers: impl IntoIterator<Item = String>) {
+        for danger in dangers {
+            self.warnings.push(danger);
+            self.is_dangerous = true;
         }
     }
 

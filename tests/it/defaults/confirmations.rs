@@ -1,0 +1,70 @@
+//! No terminal doesn't mean yes, and a flag changes only what it names.
+
+use serde_json::json;
+
+use crate::support::site::{Site, run};
+
+#[test]
+fn a_dangerous_change_needs_yes_and_changes_nothing_without_it() {
+    run(async || {
+        let site = Site::start(1, Vec::new()).await;
+        site.operator.run(
+            "peat-gateway sink create --org acme --name out --file out --payload state --collection units --drop-field ssn
+             peat-gateway formation create gate --org acme --policy strict
+             peat-gateway formation suspend field --org acme
+             peat-gateway cluster settings --session-idle-ms 10m --banner-text RESTRICTED",
+        );
+        let edit = |from: &str, to: &str| {
+            format!("sed 's/{from}/{to}/' all.yaml | peat-gateway apply -f -")
+        };
+        for line in [
+            "peat-gateway sink update out --org acme --remove-drop-field ssn".to_owned(),
+            "peat-gateway sink update out --org acme --collection '*'".to_owned(),
+            "peat-gateway sink update out --org acme --retention 1h".to_owned(),
+            "peat-gateway sink decode out --org acme --decrypt".to_owned(),
+            "peat-gateway formation policy update gate units --org acme --expire-after 1h"
+                .to_owned(),
+            "peat-gateway org set-retention acme --max-age 1d".to_owned(),
+            "peat-gateway audit retention --org acme --max-age 1d".to_owned(),
+            edit("status: Suspended", "status: Active"),
+            edit("policy: Strict", "policy: Open"),
+            edit("session_idle_ms: 600000", "session_idle_ms: 900000"),
+            edit("banner_text: .*", "banner_text: null"),
+        ] {
+            site.operator.run("peat-gateway export > all.yaml");
+            let output = crate::support::cli::finish(site.operator.shell(&line));
+            assert!(output.failed(4).contains("add --yes"), "{line}");
+            site.operator.run("peat-gateway diff -f all.yaml");
+            site.operator.run(&format!("{line} --yes; ! peat-gateway diff -f all.yaml"));
+        }
+        site.operator.run(
+            "peat-gateway formation suspend gate --org acme
+             peat-gateway sink delete out --org acme
+             peat-gateway formation delete gate --org acme",
+        );
+    });
+}
+
+#[test]
+fn a_flag_leaves_the_other_filters_and_redacted_fields_alone() {
+    run(async || {
+        let site = Site::start(1, Vec::new()).await;
+        let mut expected = site.json(
+            "sink create --name out --file out --formation field --collection a --kind change --key-prefix a: \
+             --drop-field ssn --hash-field name",
+        );
+        for (flag, pointer, value) in [
+            ("--drop-field phone", "/redact/drop", json!(["ssn", "phone"])),
+            ("--hash-field email", "/redact/hash", json!(["name", "email"])),
+            ("--key-prefix a:1", "/filter/key_prefixes", json!(["a:1"])),
+            ("--collection b --yes", "/filter/collections", json!(["b"])),
+            ("--kind tombstone --yes", "/filter/kinds", json!(["tombstone"])),
+            ("--formation '*' --yes", "/filter/app_ids", json!([])),
+        ] {
+            *expected.pointer_mut(pointer).unwrap() = value;
+            let updated = site.json(&format!("sink update out {flag}"));
+            assert_eq!(updated["filter"], expected["filter"], "{flag}");
+            assert_eq!(updated["redact"], expected["redact"], "{flag}");
+        }
+    });
+}
