@@ -19,6 +19,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -82,12 +83,20 @@ impl Directory {
         Self { root: root.to_owned() }
     }
 
-    /// Creates the directory if it doesn't exist.
+    /// Creates the directory if it doesn't exist. A new or empty one becomes private, because the log and the database
+    /// have documents in plaintext.
     pub(crate) fn create(root: &Path) -> Result<Self, StartError> {
         let directory = Self::at(root);
-        directory
-            .check(fs::create_dir_all(root), "create it; give the process write access")
-            .map(|()| directory)
+        directory.check(fs::create_dir_all(root), "create it; give the process write access")?;
+        let is_ignored =
+            |entry: fs::DirEntry| IGNORED.iter().any(|name| entry.file_name() == *name);
+        if fs::read_dir(root).is_ok_and(|entries| entries.flatten().all(is_ignored)) {
+            // This fails for a volume that belongs to another user, as on Kubernetes. Its owner decides who may read it.
+            if let Err(error) = fs::set_permissions(root, fs::Permissions::from_mode(0o700)) {
+                tracing::info!(%error, "keeping the permissions of the new data directory");
+            }
+        }
+        Ok(directory)
     }
 
     pub(crate) fn root(&self) -> &Path {

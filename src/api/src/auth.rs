@@ -1,7 +1,5 @@
-//! Authenticates a request's caller by token or session or, if no token is configured, as a process on
-//! the node's own machine.
-
-use std::net::IpAddr;
+//! Authenticates a request's caller by token or session or, if no token is configured, as the node's own
+//! user on its own machine.
 
 use axum::extract::MatchedPath;
 use axum::http::request::Parts;
@@ -9,9 +7,11 @@ use axum::http::{HeaderMap, Uri, header};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::access::{Credential, Secret, unauthenticated};
 use peat_gateway_control::{Caller, Error, Kind};
+use peat_gateway_host::loopback::is_loopback_host;
 use reqwest::Url;
 
 use super::bearer::{access_token, bearer, bearer_of};
+use super::local_user::LocalUser;
 use super::origin::Origin;
 use super::problem::Subcode;
 use super::request::requested_consistency;
@@ -130,9 +130,10 @@ async fn identify(
                 .await?
         }
         Some(None) if let Some(token) = access_token(api, request) => {
-            Box::pin(bearer_of(api, request, token, consistency(route, request)))
-                .await?
-                .map_or_else(|| configured(&api.access, request, origin), Ok)?
+            match Box::pin(bearer_of(api, request, token, consistency(route, request))).await? {
+                Some(caller) => caller,
+                None => configured(&api.access, request, origin).await?,
+            }
         }
         None if let Some(secret) = cookie::session(request, origin)? => {
             match Box::pin(identify_credential(api, route, request, api.credential(secret, origin)))
@@ -140,12 +141,12 @@ async fn identify(
             {
                 // An expired cookie must not lock out a browser that doesn't need one.
                 Err(ended) if ended.kind == Kind::Unauthenticated => {
-                    configured(&api.access, request, origin).map_err(|_| ended)?
+                    configured(&api.access, request, origin).await.map_err(|_| ended)?
                 }
                 found => found?,
             }
         }
-        _ => configured(&api.access, request, origin)?,
+        _ => configured(&api.access, request, origin).await?,
     };
     if !is_local_status_check(&caller, route, request, origin) {
         api.service.authenticator.record_use(&caller, request.headers.contains_key(BACKGROUND));
@@ -194,14 +195,14 @@ impl Api {
 }
 
 /// Returns the caller as authenticated by the node's configuration.
-fn configured(access: &Access, request: &Parts, origin: &Origin) -> Result<Caller, Error> {
+async fn configured(access: &Access, request: &Parts, origin: &Origin) -> Result<Caller, Error> {
     match access {
         Access::Open => Ok(Caller::Open),
         Access::Loopback => {
-            check_loopback(request, origin).map(|()| Caller::Loopback).map_err(|why| {
+            check_loopback(request, origin).await.map(|()| Caller::Loopback).map_err(|why| {
                 let detail = format!(
-                    "no token is configured, so only local requests are allowed, but {why}; set \
-                     PEAT_ADMIN_TOKEN to allow remote requests"
+                    "no token is configured, so only the node's own user on its machine needs no credential, but \
+                     {why}; use an API token, or set PEAT_ADMIN_TOKEN on the node"
                 );
                 Error::new(Kind::Forbidden, "loopback_only", detail)
             })
@@ -213,7 +214,7 @@ fn configured(access: &Access, request: &Parts, origin: &Origin) -> Result<Calle
     }
 }
 
-fn check_loopback(request: &Parts, origin: &Origin) -> Result<(), &'static str> {
+async fn check_loopback(request: &Parts, origin: &Origin) -> Result<(), &'static str> {
     if origin.forwarded {
         return Err("the request came through a proxy");
     }
@@ -230,7 +231,11 @@ fn check_loopback(request: &Parts, origin: &Origin) -> Result<(), &'static str> 
     if !request.method.is_safe() && cookie::is_from_own_page(request) == Some(false) {
         return Err("the request was made by a web page on another port");
     }
-    Ok(())
+    // A proxy need not add any header, so only its account gives it away.
+    match request.extensions.get::<LocalUser>() {
+        Some(user) if user.is_own().await => Ok(()),
+        _ => Err("the request came from another user, or from a proxy that runs as one"),
+    }
 }
 
 /// Returns the host that the client requested, without the port.
@@ -248,12 +253,6 @@ fn host<'r>(uri: &'r Uri, headers: &'r HeaderMap) -> Option<&'r str> {
         Some(rest) => rest.split_once(']').map(|(host, _)| host),
         None => Some(value.split(':').next().unwrap_or(value)),
     }
-}
-
-fn is_loopback_host(host: &str) -> bool {
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    host.eq_ignore_ascii_case("localhost")
-        || host.parse::<IpAddr>().is_ok_and(|address| address.to_canonical().is_loopback())
 }
 
 fn is_loopback_origin(origin: &[u8]) -> bool {

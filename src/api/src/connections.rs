@@ -44,6 +44,7 @@ use tower::Service;
 use super::DRAIN_TIMEOUT;
 use super::client_certificate::ClientChain;
 pub(super) use super::limits::Limits;
+use super::local_user::LocalUser;
 use super::origin::Encrypted;
 use super::tls::ServerCertificate;
 
@@ -76,7 +77,9 @@ pub(super) async fn serve(
         let accepted = async {
             // The semaphore is never closed.
             let permit = permits.clone().acquire_owned().await.ok();
-            listener.accept().await.map(|(stream, from)| (stream, from, permit))
+            let (stream, from) = listener.accept().await?;
+            let user = LocalUser::of_connection(from, stream.local_addr()?);
+            io::Result::Ok((stream, from, user, permit))
         };
         let accepted = tokio::select! {
             biased;
@@ -84,14 +87,14 @@ pub(super) async fn serve(
             accepted = accepted => accepted,
         };
         match accepted {
-            Ok((stream, from, permit)) => {
+            Ok((stream, from, user, permit)) => {
                 let server = server.clone();
                 // Two separate task types, so that a plaintext connection has no TLS overhead.
                 match certificate.clone() {
                     None => connections.spawn(async move {
                         let _permit = permit;
                         if set_nodelay(&stream) {
-                            connection(stream, from, None, server).await;
+                            connection(stream, from, user, None, server).await;
                         }
                     }),
                     Some(certificate) => connections.spawn(async move {
@@ -100,7 +103,7 @@ pub(super) async fn serve(
                             let certificates =
                                 stream.get_ref().1.peer_certificates().unwrap_or_default();
                             let chain = ClientChain(certificates.into());
-                            connection(stream, from, Some(chain), server).await;
+                            connection(stream, from, user, Some(chain), server).await;
                         }
                     }),
                 };
@@ -155,8 +158,13 @@ async fn handshake(
 }
 
 /// Serves a connection until it closes. After `shutdown` or an idle timeout, only in-flight requests finish.
-async fn connection<S>(stream: S, from: SocketAddr, tls: Option<ClientChain>, server: Server)
-where
+async fn connection<S>(
+    stream: S,
+    from: SocketAddr,
+    user: LocalUser,
+    tls: Option<ClientChain>,
+    server: Server,
+) where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let Server { router, limits, shutdown } = server;
@@ -167,6 +175,7 @@ where
             http1_tracker.defer_to_http1();
         }
         request.extensions_mut().insert(ConnectInfo(from));
+        request.extensions_mut().insert(user.clone());
         if let Some(chain) = &tls {
             request.extensions_mut().insert(Encrypted);
             if !chain.0.is_empty() {

@@ -52,6 +52,7 @@ mod keys;
 mod layers;
 mod limits;
 mod links;
+mod local_user;
 mod marking;
 mod members;
 mod metric_totals;

@@ -320,7 +320,8 @@ components! {
 
     /// Delivery to sinks, which runs on the leader.
     Cdc in "cdc" {
-        /// Parent directory of the file sinks' directories. Defaults to `sinks` in the data directory.
+        /// Parent directory of the file sinks' directories. Defaults to `sinks` in the data directory, which only the
+        /// node's user can read.
         file_sink_dir: Option<PathBuf> = "", "PEAT_FILE_SINK_DIR", "file-sink-dir";
         /// Comma-separated Kafka brokers, such as `host:9092`, for sinks that specify none. Requires the `kafka`
         /// feature.

@@ -26,6 +26,7 @@ mod peer_queries;
 mod process_metrics;
 mod reachability;
 mod reload;
+mod sink_access;
 mod stop;
 mod watch;
 
@@ -135,6 +136,7 @@ where
     fips::check().map_err(|error| ServeError::Failed(error.to_string()))?;
     open_files::raise_limit();
     let data_dir = &config.gateway.data_dir;
+    let is_new = !data_dir.join("FORMAT").exists();
     std::fs::create_dir_all(data_dir).map_err(|source| ServeError::Start {
         action: "create the data directory",
         target: data_dir.display().to_string(),
@@ -155,6 +157,11 @@ where
         node = starting => node.map_err(start_panicked)??,
         () = shutdown.cancelled() => return Ok(()),
     };
+    if let Some(sinks) = config.cdc.file_sink_dir.as_ref().filter(|_| is_new)
+        && let Err(error) = sink_access::allow(data_dir, sinks)
+    {
+        tracing::warn!(%error, "failed to let other users reach PEAT_FILE_SINK_DIR; move it out of the data directory");
+    }
     let handle = node.handle();
     info!(node_id = %handle.node_id(), bind = %config.gateway.bind, "node started");
     let opened = tokio::select! {

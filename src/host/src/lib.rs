@@ -10,6 +10,7 @@ pub mod exit;
 pub mod internal;
 pub mod kek;
 pub mod limited_read;
+pub mod loopback;
 pub mod memory;
 mod missing_feature;
 pub mod notices;

@@ -2,3 +2,4 @@
 
 mod confirmations;
 mod listings;
+mod local_users;

@@ -116,6 +116,7 @@ impl Gateway {
     async fn send(&self, mut request: Request<Body>, from: &str) -> TestResponse {
         let peer: SocketAddr = from.parse().unwrap();
         request.extensions_mut().insert(ConnectInfo(peer));
+        request.extensions_mut().insert(local_user::LocalUser::own(peer));
         let response = self.router.clone().oneshot(request).await.unwrap();
         let (parts, body) = response.into_parts();
         let body = axum::body::to_bytes(body, 16 << 20).await.unwrap().to_vec();

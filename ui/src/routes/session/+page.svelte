@@ -36,7 +36,7 @@
     <Notice tone="off">
       Authentication is disabled: this gateway has no admin token, and serves {me.method === 'open'
         ? 'anyone who can reach it'
-        : 'local clients only'}. Set PEAT_ADMIN_TOKEN to enable it.
+        : "only the node's own user"}. Set PEAT_ADMIN_TOKEN to enable it.
     </Notice>
   {/if}
   <Part
