@@ -8,6 +8,9 @@
 {{- else }}
 - {name: PEAT_URL, value: {{ required "the API is only reachable through the proxy: set settings.PEAT_PUBLIC_URL" .Values.settings.PEAT_PUBLIC_URL | quote }}}
 {{- end }}
+{{- if and (eq .Values.tls.api.source "none") .Values.settings.PEAT_ALLOW_PLAIN_HTTP }}
+- {name: PEAT_ALLOW_PLAIN_HTTP, value: "true"}
+{{- end }}
 {{- if ne .Values.tls.api.source "none" }}
 - {name: PEAT_CA, value: /etc/peat-gateway/tls.crt}
 {{- end }}

@@ -7,6 +7,7 @@ use clap::Args;
 use peat_gateway_client::{Builder, Client, Error, Request};
 use peat_gateway_config::{Environment, Secret, path_argument, read_path};
 use peat_gateway_console::credential_files::read_ca_bundle;
+use peat_gateway_console::plain_http::check_transport;
 use peat_gateway_host::saved_text::{trim, unquoted};
 use peat_gateway_net::trust;
 use serde_json::Value;
@@ -131,6 +132,9 @@ impl Connection {
         let token = token
             .or_else(|| saved.token.as_deref().map(Secret::new))
             .or_else(|| StoredSessions::read(environment).token(client.urls()));
+        if token.is_some() {
+            check_transport(&client, environment)?;
+        }
         let client = client.with_token(token.as_ref().map(Secret::expose));
         Ok(Context { client, format: self.output, default_org: saved.org, has_saved_token })
     }

@@ -14,6 +14,7 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_client::requests;
 use peat_gateway_config::{Environment, Process, Secret, path_argument};
+use peat_gateway_console::plain_http::check_transport;
 use peat_gateway_crypto::internal::{ed25519, random};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
@@ -198,6 +199,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let RequestedNode { node } = target.operands;
             let key = device_key(&key_file)?;
             let token = enrollment_token_file.as_deref().map(enrollment_token).transpose()?;
+            if token.is_some() {
+                check_transport(client, &Process)?;
+            }
             let now = unix_ms();
             let signed = key.sign(statement(Purpose::Enroll, org, app, now, &node).as_bytes());
             let body = EnrollBody {

@@ -5,6 +5,7 @@
 pub mod credential_files;
 mod failure;
 pub mod output;
+pub mod plain_http;
 
 pub use failure::{Failure, exit_of, required_org};
 pub use peat_gateway_host::causes::chain;

@@ -10,9 +10,11 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_client::{Client, Error, Request, requests};
 use peat_gateway_console::credential_files::{self, read_ca_bundle, unusable};
+use peat_gateway_console::plain_http::check_transport;
 use peat_gateway_console::{Exit, Failure, required_org};
 use peat_gateway_crypto::internal::released_key;
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::environment::Process;
 use peat_gateway_host::pem;
 use peat_gateway_identity::certificate::prove_possession;
 use peat_gateway_mesh::certificate::MeshCertificate;
@@ -83,6 +85,8 @@ impl HttpEnrollment {
             .map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
         // Every attempt needs a new signature, so the client must not retry by itself.
         let client = Client::builder(&self.enroll_url).http(http).retries(0).build()?;
+        // The response can have the formation's secret, even if the request has no credential.
+        check_transport(&client, &Process)?;
         let org = required_org(self.org.as_deref())?;
         let node = application.node_id.as_str();
         let key = PublicKey(released_key::public_key(device));

@@ -3,3 +3,4 @@
 mod confirmations;
 mod listings;
 mod local_users;
+mod plaintext;

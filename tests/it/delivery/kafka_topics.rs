@@ -135,7 +135,7 @@ async fn patches_in_a_compacted_topic_cause_a_warning(fixture: &Fixture, broker:
     fixture.until(&sink, "status", is_warned).await;
     assert!(fixture.sink(&format!("test {sink}")).json().to_string().contains("is compacted"));
 
-    let options = format!("--sasl PLAIN {}", login(fixture, "right"));
+    let options = format!("--tls=false --sasl PLAIN {}", login(fixture, "right"));
     let write_only = sink_to(fixture, broker.restricted, "compacted", &options);
     wait_delivered(fixture, &write_only).await;
     assert!(!fixture.sink(&format!("test {write_only}")).json().to_string().contains("warning"));
@@ -161,7 +161,7 @@ async fn assert_intact_once_readable(fixture: &Fixture, sink: &str) {
 
 async fn offsets_that_stay_unread_cause_a_warning(fixture: &Fixture, broker: &Broker) {
     let kafka = &broker.kafka;
-    let user = format!("--sasl PLAIN {}", login(fixture, "right"));
+    let user = format!("--tls=false --sasl PLAIN {}", login(fixture, "right"));
     let warned_sink = async |topic: &str, (port, options): (u16, &str), others, cause: &str| {
         create_topic(kafka, topic, 1, 1, &[]).await;
         allow(kafka, topic, Operation::Write).await;
@@ -192,11 +192,11 @@ fn errors_name_a_remedy(fixture: &Fixture, broker: &Broker) {
     let open = broker.kafka.port;
     let restricted = broker.restricted;
     for (port, options, password, remedy) in [
-        (restricted, "--sasl PLAIN", "wrong", "check the sink's user, password"),
+        (restricted, "--tls=false --sasl PLAIN", "wrong", "check the sink's user, password"),
         (restricted, "--sasl SCRAM-SHA-256", "right", "a mechanism that the broker supports"),
-        (restricted, "--sasl PLAIN", "right", "allow the user to write to the topic"),
+        (restricted, "--tls=false --sasl PLAIN", "right", "allow the user to write to the topic"),
         (restricted, "", "", "set the sink's sasl"),
-        (open, "--sasl PLAIN", "right", "remove the sink's sasl"),
+        (open, "--tls=false --sasl PLAIN", "right", "remove the sink's sasl"),
         (open, "--tls", "", "turn off the sink's tls"),
         (broker.misadvertised, "", "", "advertised.listeners"),
     ] {
@@ -219,7 +219,7 @@ async fn unusable_topics_stall_no_other_formation(
     }
     allow(kafka, "denied.field", Operation::Write).await;
     allow(kafka, "denied.north", Operation::Describe).await;
-    let options = format!("--sasl PLAIN {}", login(fixture, "right"));
+    let options = format!("--tls=false --sasl PLAIN {}", login(fixture, "right"));
     let sinks = [
         (sink_to(fixture, kafka.port, "missing.{app_id}", ""), "create the topic"),
         (sink_to(fixture, broker.restricted, "denied.{app_id}", &options), "allow the user"),

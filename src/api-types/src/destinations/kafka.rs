@@ -14,9 +14,10 @@ pub struct KafkaSink {
     /// Comma-separated list of `host:port` addresses. Defaults to the brokers in the node's configuration.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub brokers: String,
-    /// Whether to connect to the brokers over TLS. Implied if the credentials include certificates.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub tls: bool,
+    /// Whether to connect to the brokers over TLS. Implied if the credentials include certificates. SASL PLAIN and
+    /// OAuth send a credential as it is, so they work without TLS only if this is explicitly false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<bool>,
     /// The SASL mechanism used to authenticate with the `user` and `password` from the credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sasl: Option<SaslMechanism>,
@@ -29,6 +30,11 @@ pub struct KafkaSink {
 }
 
 impl KafkaSink {
+    /// Whether the settings ask for TLS.
+    pub fn uses_tls(&self) -> bool {
+        self.tls == Some(true)
+    }
+
     /// Whether these settings work only with the payload `state`.
     pub fn needs_state_payload(&self) -> bool {
         self.envelope == Some(KafkaEnvelope::Debezium)

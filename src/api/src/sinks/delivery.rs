@@ -132,7 +132,8 @@ async fn validate_sink(
     request: WriteRequest<Body<SinkValidation>>,
 ) -> HandlerResult<SinkValidationView> {
     let Body(SinkValidation { sink, keep_destination, .. }) = request.body;
-    let reply = api.service.sinks.validate_spec(&request.call, &org, sink, keep_destination)?;
+    let reply =
+        api.service.sinks.validate_spec(&request.call, &org, sink, keep_destination).await?;
     Ok(ApiResponse::of(reply, |settings| SinkValidationView { sink_type: settings.into() }))
 }
 

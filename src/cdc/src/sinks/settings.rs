@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use peat_gateway_api_types::{Partitioning, SinkOptions, SinkRoute};
+use peat_gateway_api_types::{Partitioning, SaslMechanism, SinkOptions, SinkRoute};
 use peat_gateway_crypto::internal::tls;
 use peat_gateway_state::command::COVERAGE_FROM;
 use peat_gateway_state::internal::{DELETION_REASONS_FROM, SINK_ROUTES_FROM, proxied_sinks_from};
@@ -101,6 +101,33 @@ impl Settings {
         let checked =
             server.map_or(Ok(()), |(host, port)| node.server_guard(org).check(&host, port));
         checked.map_err(|denied| Invalid::new("", denied.to_string()))
+    }
+
+    /// Keeps a connection from being in plaintext only because its settings say nothing about TLS. Those of the `stored`
+    /// destination stay as they are.
+    ///
+    /// # Errors
+    /// A Kafka sink would send its credential as it is.
+    pub fn secure_by_default(&mut self, stored: Option<&Self>) -> Result<(), Invalid> {
+        if stored.is_some_and(|stored| self.uses_only_servers_of(stored)) {
+            return Ok(());
+        }
+        let sends_token = self.token_url().is_some();
+        match &mut self.sink_type {
+            SinkType::Postgres(sink) if postgres::lacks_ssl_mode(sink) => {
+                sink.url = sink.url_with_verified_tls();
+            }
+            SinkType::Kafka(sink)
+                if sink.tls.is_none()
+                    && (sends_token || sink.sasl == Some(SaslMechanism::Plain)) =>
+            {
+                let why = "is required, because SASL PLAIN and OAuth send a credential as it is; add --tls, or \
+                           --tls=false to send it in plaintext";
+                return Err(Invalid::of("tls", why));
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Builds the destination without connecting.

@@ -249,3 +249,26 @@ fn postgres_urls_keep_the_meaning_that_they_were_saved_with() {
         assert_eq!(SinkType::read(&postgres(url)).unwrap().kind().version(), 8);
     }
 }
+
+#[test]
+fn a_stored_connection_keeps_its_transport_until_it_gets_another_server() {
+    use super::Settings;
+
+    let secured = |new: SinkKind, old: SinkKind| {
+        let mut settings = Settings::read(&new).unwrap();
+        let result = settings.secure_by_default(Some(&Settings::read(&old).unwrap()));
+        result.ok().map(|()| settings.stored() == Settings::read(&new).unwrap().stored())
+    };
+    let old = || postgres("postgres://u@a/d");
+    assert_eq!(secured(postgres("postgres://u@a/other"), old()), Some(true));
+    assert_eq!(secured(postgres("postgres://u@b/d"), old()), Some(false));
+    assert_eq!(secured(old(), postgres("postgres://u@a/d?sslmode=verify-full")), Some(false));
+
+    let plain = |brokers: &str| {
+        let settings =
+            serde_json::json!({"Kafka": {"topic": "t", "brokers": brokers, "sasl": "PLAIN"}});
+        serde_json::from_value::<SinkType>(settings).unwrap().stored()
+    };
+    assert_eq!(secured(plain("a:1"), plain("a:1")), Some(true));
+    assert_eq!(secured(plain("b:1"), plain("a:1")), None);
+}

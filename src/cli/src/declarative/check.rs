@@ -14,6 +14,7 @@ use super::live::Live;
 use super::normalize::{complete_quotas, delivers_before_pause};
 use super::plan::{Action, Change, Plan, differences, holds_root_of_trust};
 use super::resource::{Key, Kind, Resource, Scope, Spec, flatten};
+use super::stored_defaults::keep_transport;
 use super::write::{SecretValues, provider_body, sink_body};
 use super::{Confirmations, rejected, warnings};
 use crate::{Exit, Failure, exit_of};
@@ -246,7 +247,9 @@ async fn validate(
                 }
                 result => result?.sink_type,
             };
-            let [written, stored] = [json!(sink.sink_type), json!(stored)].map(flatten);
+            let mut written = sink.sink_type.clone();
+            written.iter_mut().for_each(|written| keep_transport(written, &stored));
+            let [written, stored] = [json!(written), json!(stored)].map(flatten);
             // Otherwise the sink would differ from the file after every `apply`.
             let rewritten =
                 differences(&written, &stored).into_iter().filter(|_| !keep_destination);

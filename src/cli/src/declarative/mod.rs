@@ -30,6 +30,7 @@ mod setting;
 mod settings;
 pub(crate) mod show;
 mod spellings;
+mod stored_defaults;
 mod syntax_error;
 #[cfg(test)]
 mod tests;
@@ -202,9 +203,10 @@ impl DiffArguments {
     /// Reads the files, and the part of the cluster that they cover.
     async fn read(self) -> Result<(Client, Desired, Live, Report), Failure> {
         let desired = Desired::read(&self.files);
-        let desired = desired.map_err(|problems| rejected(Exit::Refused, &problems))?;
+        let mut desired = desired.map_err(|problems| rejected(Exit::Refused, &problems))?;
         let context = self.connection.connect(&Process)?;
         let live = Live::read_for(&context.client, &desired).await?;
+        stored_defaults::keep(&mut desired, &live);
         let unexpanded = desired.resources.iter().flat_map(variables::warnings);
         let of_files = unexpanded.chain(ports::mismatches(&desired, &live)).collect();
         let unmanaged = Box::pin(unmanaged::find(&context.client, &desired, &live)).await;

@@ -293,7 +293,7 @@ impl Resource {
             SinkType::Nats(nats) => json!(nats.url),
             SinkType::Redis(redis) => json!(redis.url),
             SinkType::Postgres(postgres) => json!(postgres.url),
-            SinkType::Kafka(kafka) => json!([kafka.brokers, kafka.tls, kafka.sasl]),
+            SinkType::Kafka(kafka) => json!([kafka.brokers, kafka.uses_tls(), kafka.sasl]),
             SinkType::File(_) => Value::Null,
         });
         json!([server, address])

@@ -13,6 +13,7 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_client::{Client, Error, requests};
 use peat_gateway_config::{Environment, Process};
+use peat_gateway_console::plain_http::check_transport;
 use peat_gateway_identity_types::oidc::parse_secure_url;
 use serde_json::json;
 
@@ -64,6 +65,7 @@ pub struct LogoutArguments {
 /// Signs in, and stores the session.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
+    check_transport(&context.client, &Process)?;
     let client = context.client.clone().with_token(None);
     // Fail before the user signs in if there is nowhere to store the session.
     StoredSessions::read(&Process).file()?;

@@ -67,7 +67,7 @@ pub(super) struct SinkSettings {
     /// Kafka: comma-separated host:port addresses; defaults to PEAT_CDC_KAFKA_BROKERS
     #[arg(long)]
     brokers: Option<String>,
-    /// Kafka: connect to the brokers with TLS
+    /// Kafka: connect to the brokers with TLS; --tls=false allows SASL PLAIN and OAuth without it
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     tls: Option<bool>,
     /// Kafka: SASL mechanism for the user in the credentials
@@ -154,7 +154,7 @@ impl SinkSettings {
             SinkType::Nats(nats) => apply(&mut self.cloudevents, &mut nats.cloudevents),
             SinkType::Kafka(kafka) => {
                 apply(&mut self.brokers, &mut kafka.brokers);
-                apply(&mut self.tls, &mut kafka.tls);
+                kafka.tls = self.tls.take().or(kafka.tls);
                 let own = options.kafka.get_or_insert_default();
                 if let Some(mechanism) = self.sasl.take() {
                     kafka.sasl = Some(mechanism);
@@ -213,7 +213,7 @@ impl SinkSettings {
                 _ => KafkaSink {
                     topic,
                     brokers: String::new(),
-                    tls: false,
+                    tls: None,
                     sasl: None,
                     compression: None,
                     envelope: None,
@@ -330,7 +330,7 @@ mod tests {
             ("--kafka c", json!({"Kafka": {"topic": "c", "brokers": "b:1", "tls": true}})),
             (
                 "--tls=false --sasl plain",
-                json!({"Kafka": {"topic": "a", "brokers": "b:1", "sasl": "PLAIN"}}),
+                json!({"Kafka": {"topic": "a", "brokers": "b:1", "tls": false, "sasl": "PLAIN"}}),
             ),
             (
                 "--tls=false --compression none --envelope debezium",

@@ -28,7 +28,7 @@ impl SinkServers {
             SinkType::Kafka(KafkaSink {
                 topic: name.into(),
                 brokers,
-                tls: false,
+                tls: None,
                 sasl: None,
                 compression: None,
                 envelope: None,

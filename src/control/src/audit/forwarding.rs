@@ -74,12 +74,16 @@ impl AuditForwarding {
             let detail = "only the cluster's audit forwarding can include all chains";
             return Err(Error::field(code::INVALID_SETTINGS, "/all_chains", detail));
         }
+        let snapshot = self.store.read_linearizable(0).await?;
+        let stored = query::forwarding(snapshot.reader(), owner.as_ref())?;
+        drop(snapshot);
         let destination = checked_settings(
             &self.sink_settings,
             call,
             chain_name(owner.as_ref()),
             &settings.sink_type,
             SinkOptions::default(),
+            stored.as_ref().map(|stored| &stored.settings.sink_type),
             &mut credentials,
         )?;
         let sink_type = &destination.sink_type;

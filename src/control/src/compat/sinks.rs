@@ -3,7 +3,6 @@
 #![expect(deprecated, reason = "these are the conversions of the deprecated types")]
 
 use peat_gateway_api_types::{SinkSpec, Start};
-use peat_gateway_cdc::sinks::SinkType;
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
 use peat_gateway_state::record::{
     Attempt, DeliveryOrder, Payload, Redaction, SinkFilter, SinkKind, SinkStart,
@@ -113,15 +112,5 @@ impl Sinks {
         new: NewSink,
     ) -> Result<Reply<Attempt>, Error> {
         self.test_parsed(call, org, new.into_request()).await
-    }
-
-    pub fn validate(
-        &self,
-        call: &Call,
-        org: &str,
-        new: NewSink,
-        keep_destination: bool,
-    ) -> Result<Reply<SinkType>, Error> {
-        self.validate_parsed(call, org, new.into_request(), keep_destination)
     }
 }

@@ -211,12 +211,14 @@ impl Sinks {
 }
 
 /// Authorizes, normalizes and validates a sink's settings. Any password in them is moved to the credentials.
+/// `stored` has the settings that these replace.
 pub(crate) fn checked_settings(
     node: &NodeSettings,
     call: &Call,
     org: &str,
     given: &SinkKind,
     options: SinkOptions,
+    stored: Option<&SinkKind>,
     credentials: &mut Option<SinkCredentials>,
 ) -> Result<Settings, Error> {
     authorize_destination(call, org, given)?;
@@ -224,9 +226,20 @@ pub(crate) fn checked_settings(
         // The nodes' identity may reach what belongs to other organizations, or the cluster's backups.
         authorize(&call.caller, Operation::ReachInside, Resource::Platform)?;
     }
-    let settings = normalized(given, options, credentials)?;
+    let mut settings = normalized(given, options, credentials)?;
+    secure_by_default(&mut settings, stored)?;
     check_destination(node, org, &settings)?;
     Ok(settings)
+}
+
+/// Calls [`Settings::secure_by_default`].
+pub(super) fn secure_by_default(
+    settings: &mut Settings,
+    stored: Option<&SinkKind>,
+) -> Result<(), Error> {
+    let stored = stored.map(Settings::read).transpose().map_err(Error::internal)?;
+    let secured = settings.secure_by_default(stored.as_ref());
+    secured.map_err(|invalid| invalid_type(settings.stored().name(), invalid))
 }
 
 /// Parses a sink's settings. Any password in them is moved to the credentials.

@@ -154,7 +154,8 @@ impl Sinks {
             }
         };
         let node = &*self.sink_settings;
-        let settings = checked_settings(node, call, org.as_str(), &given, options, credentials)?;
+        let settings =
+            checked_settings(node, call, org.as_str(), &given, options, stored, credentials)?;
         require_own(&self.store, node, call, Some(org), &settings.sink_type).await?;
         Ok(Some(settings))
     }

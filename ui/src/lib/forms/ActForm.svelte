@@ -13,7 +13,7 @@
   import Time from '$lib/components/Time.svelte';
   import Fields from '$lib/forms/Fields.svelte';
   import { type Act, type ActDialog, type Finding, acts } from '$lib/forms/acts.svelte';
-  import { Entered, type FieldSpec, type Values } from '$lib/forms/fields';
+  import { Entered, type FieldSpec, type Values, withoutKind } from '$lib/forms/fields';
   import { mergeValues } from '$lib/forms/merge';
   import { withApproval } from '$lib/organizations/approvals';
   import { withMarks } from '$lib/text/names';
@@ -45,6 +45,16 @@
     dialog.typed ? [...own, { name: 'typed', label: `Type ${withMarks(dialog.typed)} to confirm` }] : own,
   );
   const labelOf = (name: string) => own.find((field) => field.name === name)?.label;
+
+  let shownKind = untrack(() => form.text('kind'));
+  $effect.pre(() => {
+    const kind = form.text('kind');
+    if (kind === shownKind) return;
+    untrack(() => {
+      if (typeof dialog.fields === 'function') values = withoutKind(shownKind, dialog.fields, values, base);
+    });
+    shownKind = kind;
+  });
 
   $effect(() => {
     // The action's own write also changes the stored values, and must not count as a concurrent edit.

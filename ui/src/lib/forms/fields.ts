@@ -47,6 +47,19 @@ export function durationInWords({ name, kind }: FieldSpec, text = ''): string | 
   return ms ? spellOut(ms) : undefined;
 }
 
+/** Resets the fields that only the `former` kind has, so that a password for one server isn't sent to another. */
+export function withoutKind(
+  former: string,
+  fieldsOf: (form: Entered) => FieldSpec[],
+  values: Values,
+  base: Values,
+): Values {
+  const namesOf = (kind: string): string[] => fieldsOf(new Entered({ ...values, kind })).map(({ name }) => name);
+  const shared = namesOf('');
+  const own = namesOf(former).filter((name) => !shared.includes(name));
+  return { ...values, ...Object.fromEntries(own.map((name) => [name, base[name] ?? ''])) };
+}
+
 /** Converts an API object to form values. */
 export function toValues(object: object): Values {
   return Object.fromEntries(

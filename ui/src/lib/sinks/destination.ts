@@ -267,9 +267,10 @@ export function destinationOf(form: Entered, stored?: SinkType): SinkType {
     field.name.slice(kind.length + 1),
     form[field.unit ?? (field.kind === 'check' ? 'flag' : 'optional')](field.name),
   ]);
-  return {
-    [kind === 'S3' ? 'File' : kind]: { ...(stored && unpack(stored)[1]), ...Object.fromEntries(settings) },
-  } as SinkType;
+  const merged = { ...(stored && unpack(stored)[1]), ...Object.fromEntries(settings) };
+  // An explicit `false` allows a password in plaintext, which a box that was left empty doesn't ask for.
+  if (merged.tls === false && (stored && unpack(stored)[1].tls) !== false) merged.tls = undefined;
+  return { [kind === 'S3' ? 'File' : kind]: merged } as SinkType;
 }
 
 export function credentialsOf(form: Entered): Schemas['Credentials'] | undefined {

@@ -52,7 +52,9 @@ impl Kind for KafkaSink {
         self.topic = trim(&self.topic).to_owned();
         self.brokers = listed(&self.brokers).join(",");
         // Persist the TLS requirement, so that later credentials without certificates aren't sent in plaintext.
-        self.tls |= credentials.as_ref().is_some_and(SinkCredentials::has_certificates);
+        if credentials.as_ref().is_some_and(SinkCredentials::has_certificates) {
+            self.tls = Some(true);
+        }
     }
 
     fn check(&self, node: &NodeSettings) -> Result<(), Invalid> {
@@ -79,7 +81,7 @@ impl Kind for KafkaSink {
     }
 
     fn accepts_certificates(&self) -> bool {
-        self.tls
+        self.uses_tls()
     }
 
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
@@ -98,7 +100,7 @@ impl Kind for KafkaSink {
     fn servers(&self) -> BTreeSet<String> {
         self.brokers
             .split(',')
-            .map(|broker| format!("{broker} {} {:?}", self.tls, self.sasl))
+            .map(|broker| format!("{broker} {} {:?}", self.uses_tls(), self.sasl))
             .collect()
     }
 

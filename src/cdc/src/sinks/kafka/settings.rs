@@ -63,7 +63,7 @@ pub(super) fn connection(
     settings.set("bootstrap.servers", brokers(sink, context.node)?);
     settings.set("client.id", format!("peat-gateway-{}", context.org));
     let tls = Tls::read(context.credentials)?;
-    let is_encrypted = sink.tls || tls.is_configured() || kafka.msk_iam_region.is_some();
+    let is_encrypted = sink.uses_tls() || tls.is_configured() || kafka.msk_iam_region.is_some();
     if let Some(ca_bundle) = tls.ca_bundle_pem().or_else(|| is_encrypted.then(system_pem)?) {
         settings.set("ssl.ca.pem", ca_bundle);
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 pub(crate) use peat_gateway_api_types::PostgresSink;
+use peat_gateway_host::loopback::is_loopback_host;
 use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::command::DELIVERY_FROM;
 use peat_gateway_state::record::SinkKind;
@@ -21,6 +22,13 @@ const LIBPQ_FROM: u16 = 8;
 pub(crate) fn database(sink: &PostgresSink) -> String {
     let Ok(string) = ConnectionString::parse(&sink.url) else { return String::new() };
     string.get("dbname").or_else(|| string.get("user")).unwrap_or_default().to_owned()
+}
+
+/// Whether a connection string has no `sslmode`, although it names a server on another machine.
+pub(crate) fn lacks_ssl_mode(sink: &PostgresSink) -> bool {
+    Parameters::parse(&sink.url).is_ok_and(|url| {
+        url.ssl_mode().is_none() && url.hosts.iter().any(|host| !is_loopback_host(&host.target()))
+    })
 }
 
 /// Returns the settings of a Postgres sink that an earlier release saved, if their URL has since changed its meaning.

@@ -273,6 +273,7 @@ impl Notifiers {
             chain_name(owner),
             &given,
             SinkOptions::default(),
+            None,
             &mut credentials,
         );
         let destination =
