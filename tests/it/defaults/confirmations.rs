@@ -68,3 +68,41 @@ fn a_flag_leaves_the_other_filters_and_redacted_fields_alone() {
         }
     });
 }
+
+#[test]
+fn a_redaction_that_nearly_matches_stored_fields_needs_a_confirmation() {
+    run(async || {
+        let site = Site::start(1, Vec::new()).await;
+        let mut device = site.join("unit", "");
+        device.send(&json!({"key": "people:1", "fields": {"SSN": "1", "owner": {"ssn": "2"}}}));
+        site.until("document list field", |all| all.to_string().contains("people:1")).await;
+        site.operator.run(
+            "peat-gateway org update acme --max-cdc-sinks 20
+             peat-gateway sink create --org acme --name plain --file plain
+             echo '{version: 1, organizations: [{org_id: acme, sinks: [
+                 {name: filed, sink_type: {File: {name: filed}}, redact: {drop: [ssn]}}]}]}' > sink.yaml",
+        );
+        for line in [
+            "sink create --org acme --file new --drop-field ssn",
+            "sink update plain --org acme --hash-field ssn",
+            "apply -f sink.yaml",
+        ] {
+            let before = site.json("sink list");
+            let output = site.cli(line);
+            let text = format!("{}{}", output.stdout, output.stderr);
+            assert!(text.contains("'ssn' doesn't cover 'SSN', 'owner.ssn'"), "{line}: {text}");
+            assert!(output.failed(4).contains("add --yes"));
+            assert_eq!(site.json("sink list"), before);
+            site.operator.run(&format!("peat-gateway {line} --yes"));
+        }
+        // What was confirmed, is covered or isn't delivered needs no confirmation.
+        site.json("sink update plain --drop-field phone");
+        site.json("sink create --file covered --drop-field ssn,SSN,owner.ssn");
+        site.json("sink create --file filtered --drop-field ssn --collection orders");
+
+        let body = json!({"sink_type": {"File": {"name": "api"}}, "redact": {"drop": ["ssn"]}});
+        let api = site.cluster.any();
+        let response = api.send(reqwest::Method::POST, "/orgs/acme/sinks", Some(&body), &[]).await;
+        assert_eq!(response.unwrap().json()["code"], "similar_fields");
+    });
+}

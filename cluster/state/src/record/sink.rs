@@ -173,11 +173,15 @@ impl SinkFilter {
 
     /// Whether an event of this formation, document key and kind matches.
     pub fn matches(&self, app: &AppId, document: &DocumentKey, kind: EventKind) -> bool {
-        let begins = |prefix: &String| document.as_str().starts_with(prefix);
         self.has_formation(app)
-            && (self.collections.is_empty()
-                || self.collections.iter().any(|c| c == document.collection()))
+            && self.has_document(document)
             && self.kinds.as_ref().is_none_or(|kinds| kinds.contains(&kind))
+    }
+
+    /// Whether the filter selects a document by its collection and key.
+    pub fn has_document(&self, document: &DocumentKey) -> bool {
+        let begins = |prefix: &String| document.as_str().starts_with(prefix);
+        (self.collections.is_empty() || self.collections.iter().any(|c| c == document.collection()))
             && self.key_prefixes.as_ref().is_none_or(|prefixes| prefixes.iter().any(begins))
     }
 }

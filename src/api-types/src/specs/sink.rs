@@ -60,6 +60,10 @@ pub struct SinkSpec<Secrets = Credentials> {
     /// The fields to drop or hash.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redact: Option<RedactedFields>,
+    /// Accepts that the sink delivers stored fields that differ from a newly redacted one only in letter case or
+    /// nesting. Otherwise, the request fails with `similar_fields`. It is not stored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accept_similar_fields: Option<bool>,
     /// Further settings; `{}` removes them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub options: Option<SinkOptions>,
@@ -84,6 +88,7 @@ impl<Secrets> SinkSpec<Secrets> {
             unwrap_value: self.unwrap_value,
             payload: self.payload,
             redact: self.redact,
+            accept_similar_fields: self.accept_similar_fields,
             options: self.options,
             renamed_from: self.renamed_from,
         }
@@ -97,6 +102,7 @@ impl<Secrets: Default + Serialize + 'static> Spec for SinkSpec<Secrets> {
         enabled: [Update, File, Response];
         credentials: [Create, Update, File];
         keep_credentials: [Update];
+        accept_similar_fields: [Create, Update];
         start: [Create, File];
         renamed_from: [File];
     };
@@ -143,6 +149,7 @@ impl From<&Sink> for SinkSpec {
             redact: sink.redaction.clone().map(RedactedFields::from),
             options: Some(SinkOptions::of(&sink.sink_type))
                 .filter(|set| *set != SinkOptions::default()),
+            accept_similar_fields: None,
             renamed_from: None,
         }
     }

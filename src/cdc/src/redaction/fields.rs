@@ -18,7 +18,7 @@ const RESERVED: [(char, &str); 4] = [
 ];
 
 #[derive(PartialEq)]
-enum Segment {
+pub(super) enum Segment {
     Any,
     Key(String),
 }
@@ -139,6 +139,11 @@ impl Fields {
             position.candidates & (1 << bit) != 0 && field.list != List::Keep
         });
         fields.filter_map(move |(_, field)| field.path.get(position.depth..))
+    }
+
+    /// Returns the path of each dropped or hashed field, in the order of the lists.
+    pub(super) fn hidden(&self) -> impl Iterator<Item = &[Segment]> {
+        self.hidden_below(self.root())
     }
 
     /// Returns the rule for a key of the object at `position`. If several fields match, dropping wins.

@@ -17,6 +17,7 @@ mod fields;
 mod patches;
 #[cfg(test)]
 mod replay_tests;
+pub mod similar;
 #[cfg(test)]
 mod tests;
 mod tree;

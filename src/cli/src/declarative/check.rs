@@ -17,6 +17,7 @@ use super::resource::{Key, Kind, Resource, Scope, Spec, flatten};
 use super::stored_defaults::keep_transport;
 use super::write::{SecretValues, provider_body, sink_body};
 use super::{Confirmations, rejected, warnings};
+use crate::sink::redaction::SIMILAR_FIELDS;
 use crate::{Exit, Failure, exit_of};
 
 /// Returns the problems that make the files invalid for this cluster: references to nothing, and IDs that are taken.
@@ -199,7 +200,14 @@ async fn ask_gateway(
 ) -> Result<Vec<String>, Failure> {
     let checks = async {
         let problems = if change.declared().is_some() && change.conflict.is_none() {
-            validate(client, change, secrets, confirmed).await?
+            match validate(client, change, secrets, confirmed).await {
+                Err(Error::Problem { code, detail, .. }) if code == SIMILAR_FIELDS => {
+                    change.add_dangers([detail]);
+                    change.has_similar_fields = true;
+                    validate(client, change, secrets, confirmed).await?
+                }
+                problems => problems?,
+            }
         } else {
             Vec::new()
         };
@@ -234,7 +242,7 @@ async fn validate(
         Spec::Sink(sink) => {
             let keep_destination = !change.touches_destination() && !change.secrets.sends();
             let check = |keep_destination| {
-                let body = SinkValidation::new(sink_body(sink, secrets), keep_destination);
+                let body = SinkValidation::new(sink_body(change, sink, secrets), keep_destination);
                 client.call(requests::specs::validate_sink(org_id, &body))
             };
             let stored = match check(keep_destination).await {

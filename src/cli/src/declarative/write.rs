@@ -278,7 +278,7 @@ impl Writer<'_> {
 
     async fn sink(&self, sink: &Sink, secrets: &SecretValues) -> Result<(), Error> {
         let Some(stored) = self.change.stored() else {
-            let request = specs::create_sink(self.org, &sink_body(sink, secrets));
+            let request = specs::create_sink(self.org, &sink_body(self.change, sink, secrets));
             let id = self.client.call(request).await?.sink_id;
             return if sink.enabled == Some(true) {
                 Ok(())
@@ -307,6 +307,7 @@ pub(super) fn sink_patch(change: &Change<'_>, sink: &Sink) -> SinkSpec {
     let mut patch: SinkSpec = changes(change, &sink.clone().with_credentials(None));
     // This also stores a derived name.
     patch.name = sink.name.clone();
+    patch.accept_similar_fields = change.has_similar_fields.then_some(true);
     // An earlier release rejects the field, so it is sent only if the result depends on it.
     let plan = &change.secrets;
     let would_drop_one = plan.sends() && plan.keeps_provided_credential();
@@ -321,8 +322,10 @@ fn spec_of<S: DeserializeOwned>(fields: Map<String, Value>) -> S {
 }
 
 /// Returns the request that creates a sink.
-pub(super) fn sink_body(sink: &Sink, secrets: &SecretValues) -> SinkSpec {
-    spec_of(sink.clone().with_credentials(secrets.credentials()).fields_for(SpecUsage::Create))
+pub(super) fn sink_body(change: &Change<'_>, sink: &Sink, secrets: &SecretValues) -> SinkSpec {
+    let mut body = sink.clone().with_credentials(secrets.credentials());
+    body.accept_similar_fields = change.has_similar_fields.then_some(true);
+    spec_of(body.fields_for(SpecUsage::Create))
 }
 
 /// Returns the request that creates a provider or, given the stored one, updates it.

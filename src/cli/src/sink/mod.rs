@@ -6,19 +6,20 @@ mod defaults;
 mod delivery;
 pub(super) mod destination;
 mod options;
-mod redaction;
+pub(super) mod redaction;
 mod settings;
 pub(super) mod update;
 mod verify;
 
 use clap::builder::TypedValueParser;
 use clap::{Args, Subcommand};
-use peat_gateway_api_types::{CredentialNames, SeekBody, SeekPosition, SinkView, Start};
+use peat_gateway_api_types::{CredentialNames, SeekBody, SeekPosition, SinkSpec, SinkView, Start};
 use peat_gateway_client::requests::{self, specs};
 use peat_gateway_config::Process;
 use peat_gateway_config::internal::duration::seconds_within;
 use serde_json::Value;
 
+use super::confirm::Warnings;
 use super::fields::{columns, field, items};
 use super::input::one_of;
 use super::leading::{self, FormationFilter};
@@ -93,6 +94,8 @@ enum Verb {
         /// Send a test event first, and create the sink only if it is delivered
         #[arg(long)]
         test: bool,
+        #[command(flatten)]
+        warnings: Warnings,
     },
     /// List the organization's sinks
     #[command(mut_arg(
@@ -292,7 +295,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let request = requests::delete_sink(org, target.sink).if_match(target.if_match);
             return dry_run.delete(&context, request).await;
         }
-        Verb::Create { destination, from_earliest, from_snapshot, test } => {
+        Verb::Create { destination, from_earliest, from_snapshot, test, warnings } => {
             let start = match (from_snapshot, from_earliest) {
                 (true, _) => Start::Snapshot,
                 (_, true) => Start::Earliest,
@@ -303,7 +306,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             if test {
                 delivery::test_new(&context, org, &spec).await?;
             }
-            specs::create_sink(org, &spec)
+            let request = |spec: &SinkSpec| specs::create_sink(org, spec);
+            return print(
+                &context,
+                redaction::send_confirmed(&context, spec, warnings, request).await?,
+            );
         }
         Verb::Get { sink } => {
             print(&context, context.client.send(specs::get_sink(org, &sink)).await?.into_json())?;

@@ -1,12 +1,15 @@
 //! The flags that select the fields of a sink's events.
 
 use clap::Args;
-use peat_gateway_api_types::RedactedFields;
+use peat_gateway_api_types::{RedactedFields, SinkSpec};
+use peat_gateway_client::{Error, Request};
 use peat_gateway_host::saved_text::trim;
+use serde_json::Value;
 
-use crate::Failure;
+use crate::confirm::Warnings;
 use crate::input::invalid;
 use crate::input::trimmed;
+use crate::{Context, Failure};
 
 #[derive(Args, Debug, Default, PartialEq)]
 pub(super) struct FieldLists {
@@ -75,6 +78,26 @@ impl FieldLists {
             ));
         }
         Ok(Some(RedactedFields { drop, hash }))
+    }
+}
+
+/// The code of the error with which the gateway asks to confirm a redaction.
+pub(crate) const SIMILAR_FIELDS: &str = "similar_fields";
+
+/// Creates or updates a sink. If its redaction nearly matches stored fields, that takes the operator's consent.
+pub(super) async fn send_confirmed<T>(
+    context: &Context,
+    mut spec: SinkSpec,
+    warnings: Warnings,
+    request: impl Fn(&SinkSpec) -> Request<T>,
+) -> Result<Value, Failure> {
+    match context.client.send(request(&spec)).await {
+        Err(Error::Problem { code, detail, .. }) if code == SIMILAR_FIELDS => {
+            warnings.print_and_confirm(&[detail])?;
+            spec.accept_similar_fields = Some(true);
+            Ok(context.client.send(request(&spec)).await?.into_json())
+        }
+        response => Ok(response?.into_json()),
     }
 }
 

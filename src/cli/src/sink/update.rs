@@ -7,6 +7,7 @@ use peat_gateway_client::{Client, Error};
 use peat_gateway_config::Process;
 
 use super::destination::Destination;
+use super::redaction::send_confirmed;
 use super::{Target, coverage, print};
 use crate::confirm::Warnings;
 use crate::fields::field;
@@ -45,14 +46,8 @@ pub(super) async fn run(context: &Context, org: &str, update: Update) -> Result<
     let sentences: Vec<String> =
         found.warnings.iter().map(|warning| format!("the update {warning}")).collect();
     warnings.print_and_confirm(&sentences)?;
-    print(
-        context,
-        context
-            .client
-            .send(specs::update_sink(org, &sink, &patch).if_match(if_match))
-            .await?
-            .into_json(),
-    )?;
+    let request = |patch: &SinkSpec| specs::update_sink(org, &sink, patch).if_match(if_match);
+    print(context, send_confirmed(context, patch, warnings, request).await?)?;
     match found.backfill_reason {
         Some(reason) => {
             let requested = (backfill || warnings.is_unattended()).then_some(backfill);

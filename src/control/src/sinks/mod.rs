@@ -14,6 +14,7 @@ mod preview;
 mod recent;
 pub(crate) mod request;
 mod responses;
+mod similar_fields;
 pub mod status;
 mod test_delivery;
 mod update;
@@ -39,6 +40,7 @@ use encryption::{check_basic_auth, checked_settings, complete_with_hash_key};
 use payload::PayloadSettings;
 use request::SinkRequest;
 pub use request::sink_credentials;
+use similar_fields::Selection;
 
 #[doc(hidden)]
 pub use crate::compat::names::sinks::*;
@@ -122,6 +124,9 @@ impl Sinks {
         mut new: SinkRequest,
     ) -> Result<(Command, Option<SecretText>), Error> {
         let (settings, generated) = self.prepare(call, org_id, &mut new).await?;
+        if let Some(selection) = Selection::unaccepted(&new, &settings) {
+            self.check_similar_fields(call, org_id, selection, None).await?;
+        }
         let sealed = match &new.credentials {
             Some(credentials) => Some(self.encrypt(call, org_id, sink_id, 1, credentials).await?),
             None => None,

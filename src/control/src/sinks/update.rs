@@ -14,6 +14,7 @@ use super::encryption::{StoredSink, authorize_destination, checked_settings};
 use super::ownership::require_own;
 use super::payload::PayloadSettings;
 use super::request::SinkRequest;
+use super::similar_fields::Selection;
 use super::{Sinks, WrittenSink, checked_name, sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Kind, Reply, org_id};
@@ -98,10 +99,22 @@ impl Sinks {
                 let old_key = self.decrypt(&stored).await?.and_then(|old| old.hash_key);
                 changed.extend((old_key.as_ref() != Some(key)).then_some("hash_key"));
             }
+            let options = settings.as_ref().map(|new| new.options.clone());
             let keep = spec.keep_credentials.as_deref();
             generated = self
                 .resolve(call, &stored, settings, changes.credentials, keep, &mut command)
                 .await?;
+            if let Some(redaction) = command.redaction.clone()
+                && spec.accept_similar_fields != Some(true)
+            {
+                let old = &stored.sink;
+                let selection = Selection {
+                    filter: command.filter.clone().unwrap_or_else(|| old.filter.clone()),
+                    keep: options.unwrap_or_else(|| SinkOptions::of(&old.sink_type)).keep_fields,
+                    redaction,
+                };
+                self.check_similar_fields(call, &org_id, selection, old.redaction.as_ref()).await?;
+            }
             if is_constrained {
                 // Two updates that are each valid against this revision may be invalid together.
                 command.expected_revision.get_or_insert(stored.sink.revision);

@@ -12,6 +12,7 @@ use super::encryption::{
 use super::filter::check_collections;
 use super::payload::PayloadSettings;
 use super::request::SinkRequest;
+use super::similar_fields::Selection;
 use super::{Sinks, checked_name};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply};
@@ -42,6 +43,12 @@ impl Sinks {
         let payload = PayloadSettings::of_new(&new.spec);
         payload.check(&settings)?;
         let stored = self.replaced_sink(call, org, name.as_deref(), &settings).await?;
+        if let Some(selection) = Selection::unaccepted(&new, &settings)
+            && let Ok(org) = OrgId::parse(org)
+        {
+            let old = stored.as_ref().and_then(|sink| sink.redaction.as_ref());
+            self.check_similar_fields(call, &org, selection, old).await?;
+        }
         if !keep_destination {
             secure_by_default(&mut settings, stored.as_ref().map(|sink| &sink.sink_type))?;
             check_destination(&self.sink_settings, org, &settings)?;

@@ -88,6 +88,7 @@ export const DELIVERY_FIELDS: FieldSpec[] = [
     advanced: true,
   },
   { name: 'hash', label: 'Hashed fields', placeholder: 'none', half: true, advanced: true },
+  { name: 'accept_similar_fields', label: 'Deliver fields that only resemble these', kind: 'check', advanced: true },
   { name: 'unwrap_value', label: "Unwrap the JSON in peat-node's documents", kind: 'check', advanced: true },
   ...COMMON_OPTIONS,
 ];
@@ -129,6 +130,7 @@ function bodyOf(form: Entered, stored?: Sink) {
     unwrap_value: form.flag('unwrap_value') ? undefined : false,
     payload: form.optional<Sink['payload']>('payload'),
     redact: { drop: form.list('drop'), hash: form.list('hash') },
+    accept_similar_fields: form.flag('accept_similar_fields') || undefined,
     options: optionsOf(form, stored?.options),
     filter: {
       ...stored?.filter,

@@ -44,6 +44,8 @@ pub(super) struct Change<'s> {
     pub(super) warnings: Vec<String>,
     /// Whether a warning says that the change exposes data, weakens security, drops events or undoes an operator's decision.
     pub(super) is_dangerous: bool,
+    /// Whether one of those warnings is that a redaction nearly matches stored fields.
+    pub(super) has_similar_fields: bool,
     /// Why a sink will need a backfill.
     pub(super) backfill_reason: Option<String>,
 }
@@ -130,6 +132,7 @@ impl<'s> Change<'s> {
             conflict: None,
             warnings: Vec::new(),
             is_dangerous: false,
+            has_similar_fields: false,
             backfill_reason: None,
         }
     }
