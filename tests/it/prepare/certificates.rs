@@ -49,7 +49,7 @@ fn a_ca_issues_certificates_with_every_supported_key_and_encoding() {
             ),
         );
         for (ca, key) in [("pem", "key"), ("pem", "old"), ("cer", "der")] {
-            home.prepare(&format!("--dir {key} a --ca root.{ca} --ca-key root.{key}"));
+            home.prepare(&format!("--dir {key} a --ca root.{ca} --ca-key root.{key} --for-peers"));
             check(&home, key, "a");
             assert_eq!(home.shell(&format!("find {key} -name '*-ca.key'")), "");
         }
@@ -63,7 +63,7 @@ fn an_intermediate_ca_issues_and_renews_certificates_that_expire_with_their_chai
         &home,
         "sign root root $CA 50; sign sub root $CA; cat root.pem sub.pem > chain.pem; sign other other $CA",
     );
-    home.prepare("--dir box a --ca chain.pem --ca-key sub.key");
+    home.prepare("--dir box a --ca chain.pem --ca-key sub.key --for-peers");
     check(&home, "box", "a");
     let expiry = |file: &str| home.shell(&format!("openssl x509 -enddate -noout -in {file}"));
     assert_eq!(expiry("box/nodes/a/peer.pem"), expiry("root.pem"));
@@ -132,7 +132,11 @@ fn existing_certificates_are_matched_to_their_nodes_and_validated() {
     );
     let pair = |name: &str| format!("--cert {name}.pem --key {name}.key");
     let hosts = "a.example.com b.example.net c.example.net";
-    home.prepare(&format!("--dir site {hosts} --ca root.pem {} {}", pair("wild"), pair("a")));
+    home.prepare(&format!(
+        "--dir site {hosts} --ca root.pem --for-peers {} {}",
+        pair("wild"),
+        pair("a")
+    ));
     for host in hosts.split(' ') {
         check(&home, "site", host);
     }
@@ -147,17 +151,37 @@ fn existing_certificates_are_matched_to_their_nodes_and_validated() {
         ("cipher", "digitalSignature"),
         ("server", "clientAuth; nodes need it to connect to each other. Pass --api-only"),
     ] {
-        home.rejects(&format!("{one} {}", pair(name)), 4, reason);
+        home.rejects(&format!("{one} --for-peers {}", pair(name)), 4, reason);
     }
     home.rejects(&format!("{one} --cert a.pem --key server.key"), 4, "doesn't belong to");
     home.rejects(&format!("{one} --cert a.pem"), 2, "one --key for each --cert");
     home.rejects(&format!("{one} b {}", pair("a")), 2, "no certificate names b");
     home.rejects(&format!("{one} --api-name lb {}", pair("a")), 4, "name for lb");
 
-    home.prepare(&format!("{one} --api-only {}", pair("server")));
+    home.prepare(&format!("{one} {}", pair("server")));
     home.check_node("box/nodes/a.example.com");
     assert_eq!(home.read("box/nodes/a.example.com/api.pem"), home.read("server.pem"));
     assert_ne!(home.read("box/peer-ca.pem"), home.read("root.pem"));
+}
+
+#[test]
+fn a_companys_ca_certifies_peers_only_if_asked_to_or_if_it_already_does() {
+    let home = Workstation::new();
+    openssl(&home, "sign root root $CA; openssl rand -hex 32 > token");
+    for (name, options, is_for_peers) in [
+        ("new", "", false),
+        ("asked", "--for-peers", true),
+        ("adopted", "--cluster-token-file token", true),
+    ] {
+        home.prepare(&format!("--dir {name} a b c --ca root.pem --ca-key root.key {options}"));
+        home.prepare(&format!("--from {name} --dir {name}-renewed --ca-key root.key"));
+        for directory in [name.to_owned(), format!("{name}-renewed")] {
+            let trusts =
+                |file: &str| home.read(&format!("{directory}/{file}")) == home.read("root.pem");
+            assert!(trusts("api-ca.pem"));
+            assert_eq!(trusts("peer-ca.pem"), is_for_peers, "{directory}");
+        }
+    }
 }
 
 #[test]

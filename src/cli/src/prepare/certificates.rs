@@ -23,7 +23,7 @@ const HEADING: &str = "Existing CA or certificates";
 /// The options that supply a CA or certificates.
 #[derive(Args, Debug)]
 pub(super) struct Options {
-    /// File with the CA's certificate, and any intermediates; by default, CAs are generated
+    /// File with the certificate of the CA for the HTTP API, and any intermediates; by default, one is generated
     #[arg(long, help_heading = HEADING, value_name = "FILE", value_parser = path_argument())]
     ca: Option<PathBuf>,
     /// File with the key of a CA in --ca, which issues the certificates; it isn't copied
@@ -35,9 +35,24 @@ pub(super) struct Options {
     /// File with the key of the --cert in the same position; can be repeated
     #[arg(long, help_heading = HEADING, value_name = "FILE", value_parser = path_argument())]
     key: Vec<PathBuf>,
-    /// Use these only for the HTTP API, and a generated CA between the nodes
+    /// Also use these between the nodes, instead of a generated CA. Whoever has a client certificate from that CA can
+    /// then connect as a node
     #[arg(long, help_heading = HEADING)]
+    for_peers: bool,
+    /// Use these only for the HTTP API, even if the nodes of an existing cluster have no generated CA
+    #[arg(long, help_heading = HEADING, conflicts_with = "for_peers")]
     api_only: bool,
+}
+
+impl Options {
+    /// Whether the options also apply between the nodes. A company's CA certifies far more than nodes, so that must be
+    /// asked for, unless running nodes already trust such a CA.
+    fn applies_to_peers(&self, previous: Option<&Directory>, is_adopted: bool) -> bool {
+        let has_own_ca = previous.map_or(is_adopted, |previous| {
+            !previous.files.contains_key(&ca_key_name(Purpose::Peer))
+        });
+        self.for_peers || (has_own_ca && !self.api_only)
+    }
 }
 
 /// The content of the options' files.
@@ -48,10 +63,12 @@ struct Given {
     identities: Vec<(PathBuf, Identity)>,
 }
 
-/// Adds the CAs and every node's certificates to `new`, and returns when the first of them expires.
+/// Adds the CAs and every node's certificates to `new`, and returns when the first of them expires. `is_adopted` is
+/// whether the nodes already run with a configuration that was written by hand.
 pub(super) fn add(
     options: &Options,
     previous: Option<&Directory>,
+    is_adopted: bool,
     new: &mut Directory,
 ) -> Result<OffsetDateTime, Failure> {
     let given = Given::read(options, &new.manifest.nodes)?;
@@ -59,7 +76,7 @@ pub(super) fn add(
         check_complete(options)?;
     }
     let nothing = Given::default();
-    let for_peers = if options.api_only { &nothing } else { &given };
+    let for_peers = if options.applies_to_peers(previous, is_adopted) { &given } else { &nothing };
     let api = Source::new(Purpose::Api, &given, previous, new)?.add_to_nodes(new)?;
     let peer = Source::new(Purpose::Peer, for_peers, previous, new)?.add_to_nodes(new)?;
     Ok(api.min(peer))
@@ -70,9 +87,9 @@ fn check_complete(options: &Options) -> Result<(), Failure> {
     if options.ca.is_some() && !has_keys {
         return Err(invalid("--ca needs --ca-key to issue certificates, or --cert and --key"));
     }
-    if options.ca.is_none() && (has_keys || options.api_only) {
+    if options.ca.is_none() && (has_keys || options.api_only || options.for_peers) {
         return Err(invalid(
-            "--ca-key, --cert and --api-only need the CA's certificate: --ca FILE",
+            "--ca-key, --cert, --for-peers and --api-only need the CA's certificate: --ca FILE",
         ));
     }
     Ok(())
@@ -130,7 +147,7 @@ impl<'a> Source<'a> {
         new: &mut Directory,
     ) -> Result<Self, Failure> {
         let bundle_name = bundle_name(purpose);
-        let key_name = format!("{}-ca.key", purpose.name());
+        let key_name = ca_key_name(purpose);
         let mut trusted = Certificates::new();
         let mut generated_ca = None;
         if let Some(previous) = previous {
@@ -250,7 +267,7 @@ impl<'a> Source<'a> {
         let is_peer = self.purpose == Purpose::Peer;
         let advice = match error {
             pki::Error::MissingUsage("clientAuth") => {
-                "; nodes need it to connect to each other. Pass --api-only to generate their certificates"
+                "; nodes need it to connect to each other. Pass --api-only instead of --for-peers to generate their certificates"
             }
             pki::Error::Untrusted if is_peer && self.previous.is_some() => {
                 "; the running nodes trust only peer-ca.pem. Pass --api-only, or first rotate the CA as in \
@@ -266,6 +283,11 @@ impl<'a> Source<'a> {
 /// Returns the name of the file with the trusted CAs.
 pub(super) fn bundle_name(purpose: Purpose) -> String {
     format!("{}-ca.pem", purpose.name())
+}
+
+/// Returns the name of the file with a generated CA's key.
+fn ca_key_name(purpose: Purpose) -> String {
+    format!("{}-ca.key", purpose.name())
 }
 
 /// Returns the names of a node's certificate and key.

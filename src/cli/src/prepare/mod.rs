@@ -98,7 +98,9 @@ pub fn run(arguments: &Arguments) -> Result<(), Failure> {
     let mut new = Directory { path, manifest, ..Directory::default() };
 
     add_secrets(arguments, previous, &mut new)?;
-    let expires = certificates::add(&arguments.certificates, previous, &mut new)?;
+    // Nodes that already talk to each other share a token. A key alone may be that of a box, or of a backup.
+    let is_adopted = arguments.cluster_token_file.is_some();
+    let expires = certificates::add(&arguments.certificates, previous, is_adopted, &mut new)?;
     let settings = node::Settings {
         mesh_names: Host::parse_all(&arguments.mesh_name).map_err(invalid)?,
         backup_dir: arguments.backup_dir.as_deref().map(|dir| trim(dir).to_owned()),
