@@ -65,7 +65,7 @@ struct Fields {
     /// Whether the provider is enabled
     #[arg(long, value_name = "BOOL")]
     enabled: Option<bool>,
-    /// What the provider authenticates; defaults to both
+    /// Whom the provider authenticates; a new one defaults to people
     #[arg(long, value_delimiter = ',', value_parser = used_for())]
     used_for: Option<Vec<UsedFor>>,
     /// OpenID Connect: issuer URL

@@ -27,7 +27,7 @@ pub struct ProviderBody {
     /// Whether the provider's credentials are accepted. Disabling a provider revokes its users' sessions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// Whom the provider authenticates. Default: people and devices.
+    /// Whom the provider authenticates. Default: people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub used_for: Option<Vec<UsedFor>>,
     /// The OpenID Connect client secret, or with `client_auth` set to `private_key_jwt`, a private key and

@@ -86,7 +86,8 @@ impl Providers {
         let protocol = read_protocol(kind, given.settings.clone())?;
         let defaults = Definition {
             display_name: id,
-            used_for: vec![UsedFor::People, UsedFor::Devices],
+            // A token that is left on a device would also carry its owner's roles in the API.
+            used_for: vec![UsedFor::People],
             has_secret: false,
             from_configuration: false,
             imported_crls: Vec::new(),

@@ -141,9 +141,9 @@ pub(super) struct Provider {
     /// Whether the provider's credentials are accepted. Default: true.
     #[serde(default = "yes")]
     pub(super) enabled: bool,
-    /// Whom the provider authenticates. Default: people and devices.
-    #[serde(default = "everyone")]
-    pub(super) used_for: Vec<UsedFor>,
+    /// Whom the provider authenticates. If it is omitted, a new provider serves people, and a stored one is unchanged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) used_for: Option<Vec<UsedFor>>,
     /// The settings of an OpenID Connect provider.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) oidc: Option<OidcSettings>,
@@ -178,11 +178,6 @@ fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<List<
 
 fn yes() -> bool {
     true
-}
-
-/// Returns all uses of a provider, in the order that the gateway stores them.
-pub(super) fn everyone() -> Vec<UsedFor> {
-    vec![UsedFor::People, UsedFor::Devices]
 }
 
 /// Returns the JSON Schema of a [`Document`].

@@ -356,7 +356,7 @@ impl Live {
                 .then(|| SecretRef::exported(org, "idp", id, "client_secret")),
             display_name: Some(view.display_name),
             enabled: view.enabled,
-            used_for: view.used_for,
+            used_for: Some(view.used_for),
         };
         self.add(view.org_id, Spec::Provider(Box::new(provider)), view.idp_id, Some(view.revision));
         Ok(())

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 
 use peat_gateway_api_types::{
     Access, FormationSpec, QuotasPatch, RuleBody, RuleCondition, RuleEffect, SinkType, Spec as _,
-    SpecUsage, Start, SubjectKind,
+    SpecUsage, Start, SubjectKind, UsedFor,
 };
 use peat_gateway_state::ids::{
     AppId, DISPLAY_NAME_BYTES_MAX, DOCUMENT_KEY_BYTES_MAX, OrgId, ScopedId,
@@ -17,7 +17,7 @@ use peat_gateway_state::record::{
 };
 use serde_json::json;
 
-use super::format::{Organization, Provider, RoleBinding, Sink, everyone};
+use super::format::{Organization, Provider, RoleBinding, Sink};
 use super::resource::{Resource, Spec};
 use super::secret::SecretRef;
 use super::settings::Secrets;
@@ -143,8 +143,10 @@ fn provider(provider: &mut Provider) -> Result<(), String> {
     )?;
     let name = provider.display_name.as_ref().unwrap_or(&provider.idp_id);
     provider.display_name = Some(name.trim().to_owned());
-    provider.used_for =
-        everyone().into_iter().filter(|one| provider.used_for.contains(one)).collect();
+    if let Some(given) = &mut provider.used_for {
+        let in_stored_order = [UsedFor::People, UsedFor::Devices].into_iter();
+        *given = in_stored_order.filter(|one| given.contains(one)).collect();
+    }
     provider.oidc.iter_mut().try_for_each(|oidc| {
         oidc.normalize().map_err(|error| format!("oidc.{} {error}", error.field()))
     })

@@ -208,9 +208,9 @@ impl Resource {
     /// [`super::secret_plan`].
     pub(super) fn keeps_omitted(&self, path: &str) -> bool {
         match (&self.spec, path) {
-            (Spec::Organization(_), _) | (Spec::Formation(_), "enrollment.adopts_certificates") => {
-                true
-            }
+            (Spec::Organization(_), _)
+            | (Spec::Formation(_), "enrollment.adopts_certificates")
+            | (Spec::Provider(_), "used_for") => true,
             (Spec::Setting(setting), _) => setting.declaration.shape == Shape::Patch,
             _ => false,
         }

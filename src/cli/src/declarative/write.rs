@@ -346,7 +346,7 @@ pub(super) fn provider_body(
         kind: stored.is_none().then_some(kind),
         display_name: provider.display_name.clone(),
         enabled: Some(provider.enabled),
-        used_for: Some(provider.used_for.clone()),
+        used_for: provider.used_for.clone(),
         client_secret: secrets.client_secret(),
         settings,
     }

@@ -31,7 +31,7 @@ const COMMON: Setting[] = [
   {
     name: 'used_for',
     label: 'Used for',
-    choices: [['people, devices', 'people and devices'], 'people', 'devices'],
+    choices: ['people', 'devices', ['people, devices', 'people and devices']],
     reader: 'list',
     half: true,
   },
