@@ -59,4 +59,4 @@ pub use crate::compat::root::*;
 ///
 /// A command newer than the cluster version is never proposed, and the cluster version never exceeds the
 /// lowest member's. A data directory from a newer cluster is rejected at startup. See [`command::version`].
-pub const VERSION: u16 = 11;
+pub const VERSION: u16 = 12;

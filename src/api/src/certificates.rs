@@ -168,11 +168,19 @@ async fn revoke_certificate(
 ) -> HandlerResult<RevokedView> {
     let WriteRequest { call, body: OptionalBody(body), .. } = request;
     let key = body.public_key.as_deref().map(public_key).transpose()?;
-    let revoking = RevocationRequest { reason: body.reason, eject: body.eject, key };
+    let revoking = RevocationRequest {
+        reason: body.reason,
+        eject: body.eject,
+        key,
+        keep_token: body.keep_token,
+    };
     let reply = api.service.certificates.revoke(&call, &org, &app, &node, revoking).await?;
-    Ok(ApiResponse::of(reply, |(certificate, others)| RevokedView {
-        certificate: certificate.map(Into::into),
-        others,
+    Ok(ApiResponse::of(reply, |revoked| RevokedView {
+        certificate: revoked.certificate.map(Into::into),
+        others: revoked.others,
+        revoked_token: revoked.ways_back.revoked_token,
+        token_devices: revoked.ways_back.token_devices,
+        next_steps: revoked.ways_back.next_steps,
     }))
 }
 

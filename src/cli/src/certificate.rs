@@ -1,6 +1,8 @@
 //! `certificate`: the certificates that admit devices to a formation's mesh.
 
+use super::fields::items;
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::query::{
     AffectedDevicesQuery, DevicesQuery, ExpiringQuery, ScopeQuery,
 };
@@ -10,6 +12,7 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
+use serde_json::Value;
 use serde_json::Value;
 
 use super::confirm::Confirm;
@@ -74,7 +77,7 @@ enum Verb {
         #[command(flatten)]
         target: FormationArgument<Signed>,
     },
-    /// Revoke a device's certificate, and permanently revoke its key
+    /// Revoke a device's certificate, its key and its enrollment token, permanently
     Revoke {
         #[command(flatten)]
         target: FormationArgument<Node>,
@@ -87,6 +90,9 @@ enum Verb {
         /// Key to revoke, if the node ID has had several keys; `revocations` lists them
         #[arg(long, value_name = "KEY", value_parser = hexadecimal)]
         public_key: Option<String>,
+        /// Keep the device's enrollment token usable, also for this device
+        #[arg(long)]
+        keep_token: bool,
         #[command(flatten)]
         confirm: Confirm,
     },
@@ -236,7 +242,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let Signed { certificate } = target.operands;
             requests::register_certificate(org, app, &RegistrationBody { certificate })
         }
-        Verb::Revoke { target, reason, eject, public_key, confirm } => {
+        Verb::Revoke { target, reason, eject, public_key, keep_token, confirm } => {
             let Node { node } = target.operands;
             let preview = requests::list_affected_devices(org, app).query(&AffectedDevicesQuery {
                 mesh_access: None,
@@ -245,7 +251,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 eject: Some(eject),
             });
             confirm.preview(&context, preview).await?;
-            let body = RevocationBody { reason, eject, public_key };
+            let body = RevocationBody { reason, eject, public_key, keep_token };
             let revoked =
                 context.client.send(requests::revoke_certificate(org, app, node, &body)).await?;
             if revoked.json().get("certificate").is_none() {
@@ -261,6 +267,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                  devices and write under the name of any device whose key is derived from the secret. If it is in \
                  the wrong hands, run: peat-gateway formation rotate {app} --org {org}"
             );
+            print_ways_back(revoked.json());
             return context.print_record(REVOKED_COLUMNS, revoked.json());
         }
     };
@@ -295,4 +302,24 @@ async fn certify(
         }
     }
     Ok(())
+}
+
+/// Says what has happened to a revoked device's token, and what still admits the device.
+fn print_ways_back(revoked: &Value) {
+    let texts = |list: &Value| {
+        Vec::from_iter(items(list).iter().filter_map(Value::as_str).map(str::to_owned))
+    };
+    if let Some(token) = revoked["revoked_token"].as_str() {
+        eprintln!("note: the device's enrollment token {token} is revoked");
+    }
+    let others = texts(&revoked["token_devices"]).join(", ");
+    if !others.is_empty() {
+        eprintln!(
+            "note: these devices renew with that token, and need a new one if their certificates expire: {}",
+            replace_invisible(&others)
+        );
+    }
+    for step in texts(&revoked["next_steps"]) {
+        eprintln!("warning: {}", replace_invisible(&step));
+    }
 }

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use peat_gateway_api_types::{TokenBody, TokenView};
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
+use peat_gateway_config::internal::duration::{self, Unit};
 use peat_gateway_host::clock::unix_ms;
 use serde_json::Value;
 
@@ -13,7 +14,7 @@ use super::fields::{columns, field};
 use super::grant::Grant;
 use super::leading::FormationArgument;
 use super::output::{Column, Format};
-use super::{Connection, Context, Exit, Failure, durations, output};
+use super::{Connection, Context, Exit, Failure, output};
 
 /// Arguments of `token`.
 #[derive(Args, Debug)]
@@ -27,6 +28,30 @@ pub struct Arguments {
     verb: Verb,
 }
 
+/// The value that stands for `unlimited` and `never`, as in the API. Typed as a number, it would mean the opposite.
+const NO_LIMIT: u64 = 0;
+
+fn uses(text: &str) -> Result<u32, &'static str> {
+    if text.trim().eq_ignore_ascii_case("unlimited") {
+        return Ok(0);
+    }
+    let count = text.trim().parse().ok().filter(|count| *count > 0);
+    count.ok_or("expected a number from 1, or unlimited")
+}
+
+fn lifetime(text: &str) -> Result<u64, String> {
+    if text.trim().eq_ignore_ascii_case("never") {
+        return Ok(NO_LIMIT);
+    }
+    match duration::parse_or(text, Unit::Days) {
+        Ok(0) => {
+            Err("the token would expire at once; for one that doesn't expire, write never"
+                .to_owned())
+        }
+        parsed => parsed.map_err(|error| error.to_string()),
+    }
+}
+
 #[derive(Subcommand, Debug)]
 enum Verb {
     /// Create a token and print its secret, which is shown only once
@@ -36,12 +61,12 @@ enum Verb {
         /// Description of the token
         #[arg(long)]
         label: String,
-        /// Maximum number of devices that can enroll with the token; unlimited by default
-        #[arg(long, value_name = "COUNT")]
-        uses: Option<u32>,
-        /// Token lifetime, such as 7d or 12h; by default, the token is valid until revoked
-        #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
-        expires_in: Option<u64>,
+        /// Maximum number of devices that can enroll with the token, or unlimited
+        #[arg(long, value_name = "COUNT", value_parser = uses, default_value = "1")]
+        uses: u32,
+        /// Token lifetime, such as 30d or 12h, or never
+        #[arg(long, value_name = "TIME", value_parser = lifetime, default_value = "7d")]
+        expires_in: u64,
         /// Print the join string for `mesh-node --join` instead: the secret with the gateway's identity and addresses
         #[arg(long)]
         join: bool,
@@ -102,8 +127,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let body = TokenBody {
                 app_id: formation.id(),
                 label,
-                max_uses: uses,
-                expires_at: expires_in.map(|lifetime| unix_ms().saturating_add(lifetime)),
+                max_uses: Some(uses),
+                expires_at: Some(match expires_in {
+                    NO_LIMIT => 0,
+                    ms => unix_ms().saturating_add(ms),
+                }),
                 tier: grant.tier,
                 permissions: grant.permission_bits(),
                 certificate_validity_ms: grant.valid_for,

@@ -205,7 +205,7 @@ async fn revoke(
             )));
         }
     };
-    let request = RevocationRequest { reason, eject: false, key };
+    let request = RevocationRequest { reason, eject: false, key, keep_token: false };
     Ok(service.certificates.revoke(call, org, app, &node, request).await?.index)
 }
 

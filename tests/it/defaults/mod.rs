@@ -4,3 +4,4 @@ mod confirmations;
 mod listings;
 mod local_users;
 mod plaintext;
+mod revocations;

@@ -152,4 +152,7 @@ pub struct RevokeCertificate {
     /// means the current holder.
     #[n(5)]
     pub subject: Option<PublicKey>,
+    /// Whether the enrollment token that admitted the device is revoked too. Since version 12.
+    #[n(6)]
+    pub revokes_token: Option<bool>,
 }

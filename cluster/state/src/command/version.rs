@@ -29,12 +29,13 @@
 //!   version 11  the predecessors of a cluster, the order of rotations, forced releases in each organization's audit log,
 //!               gaps of the clock, forced resets of the clock, the delivery periods and withheld content of sinks, audit entries that name devices and publications,
 //!               security settings
+//!   version 12  tokens and role bindings that end with a device or a person, missed deletions, withheld content of deleted formations
 //! ```
 //!
 //! # Adding a command or a new form of one
 //!
 //! 1. A new command is a variant of [`super::Extension`]. It gets the next free number, and an arm in that
-//!    type's `minimum_version` with the version of the release that introduces it, currently 11. It also gets a row
+//!    type's `minimum_version` with the version of the release that introduces it, currently 12. It also gets a row
 //!    in `description`. Neither match has a `_` arm, so the compiler enforces this.
 //! 2. A new *form* of a variant (an optional field that is set, a new variant of a nested enum such as
 //!    [`crate::record::SinkKind`], or a value that triggers new behavior in `apply`) requires the new
@@ -57,7 +58,7 @@ use super::{
     SinkUpdate, StartJob, UpdateFormation,
 };
 use crate::record::{GuardedAction, Peer, SinkFilter, SinkKind, SinkStart, keyless_subject};
-use crate::version_gates::FETCHED_FROM;
+use crate::version_gates::{FETCHED_FROM, SAFE_DEFAULTS_FROM};
 
 #[doc(hidden)]
 pub use crate::version_gates::{
@@ -75,6 +76,7 @@ impl Command {
     #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
     pub fn minimum_version(&self) -> u16 {
         match self {
+            Command::RevokeCertificate(c) if c.revokes_token.is_some() => SAFE_DEFAULTS_FROM,
             Command::IssueCertificate(c)
                 if matches!(c.entitlement, Entitlement::Adopted | Entitlement::Unsigned(_)) =>
             {

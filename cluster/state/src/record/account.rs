@@ -67,4 +67,10 @@ pub struct Offboarded {
     /// Number of unused approvals that the person had requested or granted.
     #[n(2)]
     pub approvals: u32,
+    /// Number of usable enrollment tokens that the person had created. Since version 12.
+    #[n(3)]
+    pub enrollment_tokens: Option<u32>,
+    /// Number of roles that were bound to the person rather than to a group. Since version 12.
+    #[n(4)]
+    pub role_bindings: Option<u32>,
 }

@@ -268,6 +268,7 @@ fn dangerous_action_needs_another_persons_unexpired_approval_of_the_same_action(
         reason: "lost".into(),
         eject: true,
         subject: None,
+        revokes_token: None,
     };
     let actions = [
         (GuardedAction::DeleteOrganization, make::delete_organization("acme"), "done"),

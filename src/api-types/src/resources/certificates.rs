@@ -224,6 +224,9 @@ pub struct RevocationBody {
     /// several keys. A key that is already revoked can still be ejected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub public_key: Option<String>,
+    /// Keeps the enrollment token that admitted the device usable. By default, it is revoked too.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub keep_token: bool,
 }
 
 /// A revoked certificate.
@@ -235,6 +238,15 @@ pub struct RevokedView {
     pub certificate: Option<CertificateView>,
     /// The number of additional certificates revoked by the ejection.
     pub others: u32,
+    /// The ID of the enrollment token that admitted the device, if it is now revoked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revoked_token: Option<String>,
+    /// The other devices that enrolled with that token. They keep their certificates, but can't enroll with it again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub token_devices: Vec<String>,
+    /// What still admits the device, each with the step that ends it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub next_steps: Vec<String>,
 }
 
 /// A key that must no longer be trusted in the formation.

@@ -24,6 +24,10 @@ pub struct OffboardingView {
     pub api_tokens: u32,
     /// Number of unused approvals that the person had requested or granted.
     pub approvals: u32,
+    /// Number of usable enrollment tokens that the person had created. Null until an upgrade is finished: they then remain.
+    pub revoked_enrollment_tokens: Option<u32>,
+    /// Number of roles that were bound to the person rather than to a group. Null until an upgrade is finished: they then remain.
+    pub role_bindings: Option<u32>,
 }
 
 /// Options for a new SCIM token.

@@ -16,10 +16,10 @@ pub struct TokenBody {
     pub app_id: String,
     /// A label that helps operators recognize the token; 1 to 256 bytes.
     pub label: String,
-    /// The maximum number of devices that can enroll with the token. Default: unlimited.
+    /// The maximum number of devices that can enroll with the token. 0 means unlimited. Default: 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_uses: Option<u32>,
-    /// Unix time in ms at which the token expires. If omitted, null or 0, the token never expires.
+    /// Unix time in ms at which the token expires. 0 means never. Default: in seven days.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<u64>,
     /// The tier of the certificates issued with the token.

@@ -36,10 +36,12 @@ async fn offboard_person(
 ) -> HandlerResult<OffboardingView> {
     let WriteRequest { call, body: Body(body), .. } = request;
     let reply = api.service.sessions.offboard(&call, &body.provider, &body.name).await?;
-    Ok(ApiResponse::of(reply, |Offboarded { sessions, api_tokens, approvals }| OffboardingView {
-        sessions,
-        api_tokens,
-        approvals,
+    Ok(ApiResponse::of(reply, |revoked: Offboarded| OffboardingView {
+        sessions: revoked.sessions,
+        api_tokens: revoked.api_tokens,
+        approvals: revoked.approvals,
+        revoked_enrollment_tokens: revoked.enrollment_tokens,
+        role_bindings: revoked.role_bindings,
     }))
 }
 

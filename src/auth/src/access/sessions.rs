@@ -172,7 +172,7 @@ impl Sessions {
         Ok(self.store.propose(call, command).await?.map(drop))
     }
 
-    /// Revokes a person's sessions, API tokens and approvals. `name` may be `sub:` followed by the subject.
+    /// Revokes a person's sessions, tokens, approvals and own roles. `name` may be `sub:` followed by the subject.
     ///
     /// # Errors
     /// `invalid_name`; `not_found` for an unknown provider, or a name that nobody has signed in with.
@@ -195,8 +195,7 @@ impl Sessions {
         }
     }
 
-    /// Lists the usable enrollment tokens that a person, or one of the person's API tokens, has created. Offboarding
-    /// leaves them, because devices in the field may depend on them.
+    /// Lists the usable enrollment tokens that a person, or one of the person's API tokens, has created.
     ///
     /// # Errors
     /// `not_found` for a malformed provider ID.

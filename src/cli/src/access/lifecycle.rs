@@ -28,7 +28,7 @@ pub struct Offboard {
     /// The provider's organization, instead of the ORG: prefix
     #[arg(long)]
     org: Option<String>,
-    /// Also revoke the enrollment tokens that the user created. Devices that have enrolled keep their certificates
+    /// Revoke the enrollment tokens that the user created even if the cluster's upgrade isn't finished
     #[arg(long)]
     revoke_enrollment_tokens: bool,
 }
@@ -140,12 +140,19 @@ pub(crate) async fn offboard(
         }
     };
     let mut result = Ok(());
-    if revoke_enrollment_tokens {
-        result = revoke_tokens(&context, &mut tokens).await;
-    } else if !tokens.is_empty() {
+    if revoked["revoked_enrollment_tokens"].is_u64() {
+        tokens.iter_mut().for_each(|token| token["revoked"] = true.into());
+    } else {
         eprintln!(
-            "warning: the user's enrollment tokens still admit devices; pass --revoke-enrollment-tokens"
+            "warning: until `peat-gateway cluster upgrade`, the user's role bindings remain; remove them with `role revoke`"
         );
+        if revoke_enrollment_tokens {
+            result = revoke_tokens(&context, &mut tokens).await;
+        } else if !tokens.is_empty() {
+            eprintln!(
+                "warning: until then, the user's enrollment tokens still admit devices; pass --revoke-enrollment-tokens"
+            );
+        }
     }
     let mut table = String::new();
     match context.format {

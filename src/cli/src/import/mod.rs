@@ -273,7 +273,8 @@ impl Importer<'_> {
             app_id: self.formation.to_owned(),
             label: device.label(),
             max_uses: Some(1),
-            expires_at: self.expires_at,
+            // Devices may be switched on long after their list was imported.
+            expires_at: Some(self.expires_at.unwrap_or(0)),
             tier: request.rights.tier,
             permissions: request.rights.permissions,
             certificate_validity_ms: request.certificate_validity_ms,

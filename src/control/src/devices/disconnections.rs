@@ -78,6 +78,7 @@ impl Disconnections {
                         reason: String::new(),
                         eject,
                         subject: key,
+                        revokes_token: None,
                     };
                     revoked(reader, index, &formation, command)?
                 }

@@ -152,6 +152,7 @@ impl Enrollment {
                 reason: "its node ID was revoked before the device made contact".to_owned(),
                 eject: false,
                 subject: Some(subject),
+                revokes_token: None,
             };
             let refusal = Error::new(Kind::Conflict, code::CERTIFICATE_REVOKED, detail);
             (Command::RevokeCertificate(revoke), Some(refusal))

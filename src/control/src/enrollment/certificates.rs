@@ -16,6 +16,7 @@ use peat_gateway_state::{Actor, Command, Envelope, Outcome, query};
 use super::attempts::DeviceRequest;
 use super::authority::{CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof, Purpose};
+use super::ways_back::WaysBack;
 use super::{
     Authority, Enrollment, FormationRef, check_new_name, node_id, tier_from_wire, validity,
 };
@@ -23,6 +24,7 @@ use crate::access::{Operation, Resource, authorize};
 use crate::requests::unit_checks::check_validity;
 use crate::store::Store;
 use crate::{Call, Error, Kind, Page, Reply, Snapshot, unexpected};
+use peat_gateway_state::internal::SAFE_DEFAULTS_FROM;
 
 #[doc(hidden)]
 pub use crate::compat::names::enrollment_certificates::*;
@@ -71,6 +73,19 @@ pub struct RevocationRequest {
     pub eject: bool,
     /// A current or former key of the node ID. `None` means the current key.
     pub key: Option<PublicKey>,
+    /// Whether the enrollment token that admitted the device stays usable.
+    pub keep_token: bool,
+}
+
+/// The result of a revocation.
+#[derive(Clone, Debug)]
+pub struct Revoked {
+    /// The certificate, unless its node ID has another key by now or it was never stored.
+    pub certificate: Option<Certificate>,
+    /// The number of further certificates that an ejection has revoked.
+    pub others: u32,
+    /// How the device could still come back.
+    pub ways_back: WaysBack,
 }
 
 /// Lists, issues and revokes device certificates on behalf of operators.
@@ -284,17 +299,24 @@ impl Certificates {
         app: &str,
         node: &str,
         revoking: RevocationRequest,
-    ) -> Result<Reply<(Option<Certificate>, u32)>, Error> {
+    ) -> Result<Reply<Revoked>, Error> {
         authorize(&call.caller, Operation::RevokeCertificate, Resource::Formation(org, app))?;
         let FormationRef { org: org_id, app: app_id, .. } = FormationRef::parse(org, app)?;
         let node_id = MeshNodeId::from_trusted(node);
-        let RevocationRequest { reason, eject, key: subject } = revoking;
-        let command = RevokeCertificate { org_id, app_id, node_id, reason, eject, subject };
-        let reply = self.store.propose(call, Command::RevokeCertificate(command)).await?;
-        match reply.value {
+        let RevocationRequest { reason, eject, key: subject, keep_token } = revoking;
+        let is_enabled = self.store.cluster_version() >= SAFE_DEFAULTS_FROM;
+        let revokes_token = is_enabled.then_some(!keep_token);
+        let command =
+            RevokeCertificate { org_id, app_id, node_id, reason, eject, subject, revokes_token };
+        let Reply { value, index } =
+            self.store.propose(call, Command::RevokeCertificate(command)).await?;
+        match value {
             Outcome::Revoked { certificate, others } => {
                 let certificate = certificate.map(|certificate| *certificate);
-                Ok(Reply { value: (certificate, others), index: reply.index })
+                let is_pending = !is_enabled && !keep_token;
+                let ways_back =
+                    WaysBack::find(&self.store, index, certificate.clone(), is_pending).await;
+                Ok(Reply { value: Revoked { certificate, others, ways_back }, index })
             }
             other => Err(unexpected(&other)),
         }

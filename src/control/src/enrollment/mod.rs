@@ -43,6 +43,7 @@ pub mod rules;
 pub mod tokens;
 pub mod unsigned;
 mod validity;
+mod ways_back;
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
 import { send } from '$lib/api/client';
 import { connection } from '$lib/api/connection.svelte';
+import { Problem } from '$lib/api/problem';
 import type { InFormation, Schemas } from '$lib/api/routes';
 import { obtainSecret } from '$lib/api/secrets';
 import type { Tone } from '$lib/components/tone';
@@ -59,13 +60,16 @@ export function createToken({ org_id, app_id }: InFormation): Act {
     },
     async run(form) {
       const lifeMs = form.milliseconds('expires_at');
+      const uses = form.integer('max_uses');
+      if (uses === 0) throw Problem.ofField('max_uses', 'Enter at least 1, or leave it empty for unlimited.');
+      if (lifeMs === 0) throw Problem.ofField('expires_at', 'Enter a duration, or leave it empty to never expire.');
       const { token, value, text } = await issueToken(
         { org_id, app_id },
         {
           ...rightsOf(form),
           label: form.text('label'),
-          max_uses: form.integer('max_uses'),
-          expires_at: lifeMs && Date.now() + connection.skewMs + lifeMs,
+          max_uses: uses ?? 0,
+          expires_at: lifeMs ? Date.now() + connection.skewMs + lifeMs : 0,
         },
       );
       const secret = { title: `Token for ${app_id}`, text, value, file: `${app_id}.token` };

@@ -7,10 +7,11 @@ use crate::apply::work::{ApplyContext, Decided};
 use crate::ids::ScopedId;
 use crate::query::security_settings::IdleTimeouts;
 use crate::record::{
-    Account, ApiToken, Approval, Grantee, Holder, Identity, Offboarded, Person, Provisioning,
-    Session,
+    Account, ApiToken, Approval, EnrollmentToken, Grantee, Holder, Identity, Offboarded, Person,
+    Provisioning, Session,
 };
 use crate::space::Space;
+use crate::version_gates::SAFE_DEFAULTS_FROM;
 use crate::{keys, query};
 
 /// Records that the provider confirmed a person at the time `at`, unless a later confirmation is known.
@@ -86,7 +87,7 @@ pub(super) fn find_people(
     Ok(found.into_values().collect())
 }
 
-/// Revokes the sessions, API tokens and approvals of people. Records from before cluster version 8 identify
+/// Revokes the sessions, tokens and approvals of people. Records from before cluster version 8 identify
 /// their author only by name, and are matched by the people's names and by `other_names`.
 pub(super) fn offboard(
     work: &mut ApplyContext<'_>,
@@ -130,7 +131,42 @@ pub(super) fn offboard(
             rows::delete::<Approval>(work, &approval.id)?;
         }
     }
+    if work.has_version(SAFE_DEFAULTS_FROM)? {
+        let mut count = 0;
+        for token in usable_enrollment_tokens(work, provider)? {
+            if is_theirs(query::token_creator(&work.rows, &token)?.as_ref(), &token.created_by) {
+                let key = keys::token(&token.org_id, &token.token_id);
+                work.rows.put_record(
+                    Space::EnrollmentToken,
+                    key,
+                    &EnrollmentToken { revoked: true, ..token },
+                )?;
+                count += 1;
+            }
+        }
+        revoked.enrollment_tokens = Some(count);
+    }
     Ok(revoked)
+}
+
+/// Returns the enrollment tokens that a provider's people can have created, and that still admit devices.
+fn usable_enrollment_tokens(
+    work: &ApplyContext<'_>,
+    provider: &ScopedId,
+) -> Decided<Vec<EnrollmentToken>> {
+    let range = provider.org.as_ref().map_or_else(keys::full_range, keys::organization_range);
+    let mut found = Vec::new();
+    query::scan_records(
+        &work.rows,
+        Space::EnrollmentToken,
+        &range,
+        false,
+        &mut |_, token: EnrollmentToken| {
+            found.extend(token.is_usable_at(work.entry.now).then_some(token));
+            true
+        },
+    )?;
+    Ok(found)
 }
 
 /// Returns the records that a provider's people can have created. The platform's people act in all organizations.

@@ -7,11 +7,12 @@ use crate::command::{Actor, ChangeLifecycle};
 use crate::ids::ScopedId;
 use crate::outcome::Outcome;
 use crate::record::{
-    ApiToken, Grantee, Holder, Identity, Offboarded, Person, Provider, SUBJECT_PREFIX,
+    ApiToken, Grantee, Holder, Identity, Offboarded, Person, Provider, RoleBinding, SUBJECT_PREFIX,
     SealedSecret, Session, SessionBasis,
 };
 use crate::rejection::{Message, RecordKind};
 use crate::space::Space;
+use crate::version_gates::SAFE_DEFAULTS_FROM;
 use crate::{keys, query};
 
 pub(super) fn decide(
@@ -103,12 +104,45 @@ fn offboard_by_name(work: &mut ApplyContext<'_>, provider: &ScopedId, name: &str
             method: String::new(),
         });
     }
-    let revoked = offboard(work, provider, &people, &[name])?;
-    if people.is_empty() && revoked == Offboarded::default() {
+    let mut revoked = offboard(work, provider, &people, &[name])?;
+    // A deactivation over SCIM can be temporary, so only this command removes roles.
+    if work.has_version(SAFE_DEFAULTS_FROM)? {
+        revoked.role_bindings = Some(unbind(work, grantee, &people)?);
+    }
+    let Offboarded { sessions, api_tokens, approvals, enrollment_tokens, role_bindings } = revoked;
+    let counts = [
+        sessions,
+        api_tokens,
+        approvals,
+        enrollment_tokens.unwrap_or(0),
+        role_bindings.unwrap_or(0),
+    ];
+    if people.is_empty() && counts == [0; 5] {
         let id = ScopedId { org: None, id: echo(name) };
         return reject(Message::RecordNotFound { kind: RecordKind::Person, id });
     }
     Ok(Outcome::Offboarded(revoked))
+}
+
+/// Deletes the role bindings of `named`, and those of the people's names and subjects. Returns their number.
+fn unbind(work: &mut ApplyContext<'_>, named: Grantee, people: &[Person]) -> Decided<u32> {
+    let provider = named.provider.clone();
+    let mut grantees = vec![named];
+    for person in people {
+        grantees.push(Grantee::person(provider.clone(), &person.name));
+        grantees.push(Grantee::person(
+            provider.clone(),
+            &format!("{SUBJECT_PREFIX}{}", person.subject),
+        ));
+    }
+    let mut count = 0;
+    for binding in within_reach::<RoleBinding>(work, &provider)? {
+        if grantees.contains(&binding.grantee) {
+            rows::delete::<RoleBinding>(work, &binding.grantee.binding_id(&binding.grant))?;
+            count += 1;
+        }
+    }
+    Ok(count)
 }
 
 /// Deletes the API tokens of a provider's people, which a later provider with the same ID must not inherit.

@@ -142,7 +142,10 @@ fn given(command: &Command) -> Vec<AuditDetail> {
         Command::RenewCertificate(c) => vec![key(c.certificate.subject)],
         Command::RequestEnrollment(c) => vec![key(c.subject)],
         Command::RevokeCertificate(c) => {
-            c.subject.map(key).into_iter().chain([reason(&c.reason)]).collect()
+            let token = c.revokes_token.map(|revokes| {
+                AuditDetail::new("revokes_token", if revokes { "true" } else { "false" })
+            });
+            c.subject.map(key).into_iter().chain([reason(&c.reason)]).chain(token).collect()
         }
         Command::DenyEnrollment(c) => vec![key(c.subject), reason(&c.reason)],
         Command::DiscardLetters(c) => vec![reason(&c.reason)],

@@ -9,7 +9,7 @@ use crate::ids::{MeshNodeId, PublicKey};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
-use crate::record::{Certificate, EnrollmentCounters, Revocation};
+use crate::record::{AdmissionBasis, Certificate, EnrollmentCounters, EnrollmentToken, Revocation};
 use crate::rejection::Message;
 use crate::space::{ReadError, Reader, Space};
 
@@ -48,6 +48,13 @@ pub(in crate::apply) fn revoke(
                 return reject(Message::AlreadyRevoked { node: node_id.clone() });
             }
         }
+    }
+    if command.revokes_token == Some(true)
+        && let Some(Certificate { grounds: AdmissionBasis::Token(id), .. }) = &certificate
+        && let Some(token) = query::token(&work.rows, org_id, id)?
+    {
+        let revoked = EnrollmentToken { revoked: true, ..token };
+        work.rows.put_record(Space::EnrollmentToken, keys::token(org_id, id), &revoked)?;
     }
     let mut others = 0;
     let mut seen = BTreeSet::from([subject]);

@@ -136,6 +136,7 @@ pub(crate) fn cases() -> Vec<Case> {
                 reason: String::new(),
                 eject: false,
                 subject: None,
+                revokes_token: None,
             }),
         ),
     ]

@@ -51,7 +51,7 @@ pub(super) fn add(samples: &mut Samples) {
         deleted_users: 1,
         stamp: stamp(),
     };
-    let revoked = Offboarded { sessions: 3, api_tokens: 2, approvals: 1 };
+    let revoked = Offboarded { sessions: 3, api_tokens: 2, approvals: 1, ..Offboarded::default() };
     samples.add("full", &basis);
     samples.add("full", &content);
     samples.add("full", &put);

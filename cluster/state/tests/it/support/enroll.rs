@@ -74,6 +74,7 @@ pub(crate) fn revoke(org_id: &str, app_id: &str, node_id: &str, eject: bool) -> 
         reason: "it was stolen".into(),
         eject,
         subject: None,
+        revokes_token: None,
     })
 }
 
