@@ -12,7 +12,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::problems::{Problem, ProblemKind};
@@ -87,12 +87,21 @@ impl fmt::Display for Alarm {
 pub(crate) struct Health {
     /// One bit per raised kind, so that each request can check for alarms without a lock.
     raised: AtomicU32,
+    /// Whether this node's disk is short enough of space for a trim. It is no alarm, because nothing fails yet.
+    pub(crate) needs_space: AtomicBool,
+    /// On the leader, whether that holds for any voter.
+    pub(crate) voter_needs_space: AtomicBool,
     details: watch::Sender<BTreeMap<AlarmKind, Diagnosis>>,
 }
 
 impl Health {
     pub(crate) fn new() -> Self {
-        Self { raised: AtomicU32::new(0), details: watch::Sender::new(BTreeMap::new()) }
+        Self {
+            raised: AtomicU32::new(0),
+            needs_space: AtomicBool::new(false),
+            voter_needs_space: AtomicBool::new(false),
+            details: watch::Sender::new(BTreeMap::new()),
+        }
     }
 
     /// Raises an alarm, or updates its diagnosis.

@@ -77,6 +77,8 @@ pub struct NodeStatus {
     pub problem: Option<String>,
     /// The node's raised alarms; empty while the node is down.
     pub alarms: Vec<Alarm>,
+    /// Whether the node's disk is below [`crate::SpaceLevels::trim_bytes`].
+    pub needs_space: bool,
 }
 
 /// The versions of commands and records that a node's build understands.

@@ -56,6 +56,7 @@ pub(crate) fn local_status(core: &Core) -> NodeStatus {
         versions: Some(own_versions(core)),
         problem: None,
         alarms: core.health.alarms(),
+        needs_space: core.health.needs_space.load(std::sync::atomic::Ordering::Relaxed),
     }
 }
 
@@ -163,6 +164,7 @@ fn status(
         build_version: response.build_version,
         versions,
         problem,
+        needs_space: response.needs_space,
         alarms: response
             .alarms
             .into_iter()
@@ -202,6 +204,7 @@ pub(crate) fn to_wire(status: NodeStatus, leader: Option<NodeId>) -> proto::Stat
         build_version: status.build_version,
         versions: status.versions.map(versions_to_wire),
         alarms: status.alarms.into_iter().map(alarm_to_wire).collect(),
+        needs_space: status.needs_space,
         ..proto::StatusResponse::default()
     }
 }

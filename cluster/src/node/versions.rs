@@ -259,6 +259,7 @@ mod tests {
             alarms: Vec::new(),
             problem: None,
             state_hash: None,
+            needs_space: false,
             build_version: "0.1.0".to_owned(),
             versions: max.map(|max| NodeVersions { min: 1, max, agrees_in }),
         }

@@ -21,6 +21,32 @@ pub struct Space {
     pub total_bytes: u64,
 }
 
+/// The free bytes below which a node gives something up, so that it can keep accepting writes for as long as possible.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SpaceLevels {
+    /// The operator is warned.
+    pub warning_bytes: u64,
+    /// The node's oldest backups on this disk are deleted.
+    pub backups_bytes: u64,
+    /// The journal is trimmed without waiting for halted sinks.
+    pub trim_bytes: u64,
+    /// Writes are rejected.
+    pub low_bytes: u64,
+}
+
+impl SpaceLevels {
+    /// Spaces the levels evenly above the one at which writes are rejected.
+    pub(crate) fn above(low_bytes: u64, total_bytes: u64) -> Self {
+        let step_bytes = low_bytes.min(total_bytes / 20);
+        Self {
+            warning_bytes: low_bytes + 3 * step_bytes,
+            backups_bytes: low_bytes + 2 * step_bytes,
+            trim_bytes: low_bytes + step_bytes,
+            low_bytes,
+        }
+    }
+}
+
 /// The free space thresholds at which a node takes action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SpaceLimits {

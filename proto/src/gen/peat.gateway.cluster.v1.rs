@@ -366,6 +366,9 @@ pub struct StatusResponse {
     /// The node's active alarms.
     #[prost(message, repeated, tag = "30")]
     pub alarms: ::prost::alloc::vec::Vec<Alarm>,
+    /// Whether the node's disk is so short of space that the journal must be trimmed.
+    #[prost(bool, tag = "31")]
+    pub needs_space: bool,
     /// The node's clock at the time of the response, in Unix milliseconds.
     #[prost(uint64, tag = "40")]
     pub clock_ms: u64,

@@ -24,6 +24,7 @@ mod metrics;
 mod names;
 mod retention;
 mod save;
+mod share;
 mod side_file;
 mod side_files;
 mod status;
@@ -58,7 +59,7 @@ pub use peat_gateway_api_types::{BackupFailure, BackupFile, BackupStatus};
 pub use peat_gateway_host::private_file::{create, publish};
 use retention::Retention;
 pub use save::WriteSnapshot;
-use save::{FREE_BYTES_MIN, Job, Saved, newest};
+use save::{Job, Saved, newest};
 pub use status::BackupControl;
 
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
@@ -188,6 +189,7 @@ impl Schedule {
                     () = self.shutdown.cancelled() => return,
                     () = self.control.wait(pause) => continue,
                     () = self.wait_due(pause, rewrap.as_ref()) => continue,
+                    () = self.give_way(cluster_id) => continue,
                 }
             }
             self.control.began();
@@ -221,8 +223,24 @@ impl Schedule {
                     self.interval.min(RETRY_DELAY)
                 }
             };
-            if self.shutdown.run_until_cancelled(self.control.wait(pause)).await.is_none() {
-                return;
+            tokio::select! {
+                () = self.shutdown.cancelled() => return,
+                () = self.control.wait(pause) => {}
+                () = self.give_way(cluster_id) => {}
+            }
+        }
+    }
+
+    /// Deletes old snapshots whenever the data needs their space between two backups. Never returns.
+    async fn give_way(&self, cluster_id: [u8; 16]) {
+        loop {
+            tokio::time::sleep(READY_DELAY).await;
+            let health = self.handle.health();
+            if self.bucket.is_none() && health.space.free_bytes < health.space_levels.backups_bytes
+            {
+                let job = self.job(cluster_id);
+                // The next snapshot repeats this, and reports a failure.
+                drop(tokio::task::spawn_blocking(move || job.give_way()).await);
             }
         }
     }
@@ -315,7 +333,7 @@ impl Schedule {
             index: view.applied_index(),
             settings: query::settings(&view).ok().flatten(),
             keep: self.keep,
-            free_bytes_min: FREE_BYTES_MIN,
+            levels: self.handle.health().space_levels,
             retention: Arc::clone(&self.control.retention),
             stop: self.shutdown.clone(),
             write: Box::new(move |to| handle.write_snapshot(&view, to)),

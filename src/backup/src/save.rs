@@ -16,13 +16,12 @@ use tokio_util::sync::CancellationToken;
 use super::error::SaveError;
 use super::names::OwnFiles;
 use super::retention::Retention;
+use super::share::Share;
 use super::{BackupFile, create, publish};
+use peat_gateway_cluster::SpaceLevels;
 
 /// Bytes written between two checks for free space and for shutdown.
 const CHECK_BYTES: usize = 8 << 20;
-/// Bytes that a snapshot must leave free on the data directory's disk, so that the node can keep
-/// running.
-pub(super) const FREE_BYTES_MIN: u64 = 512 << 20;
 
 /// Writes a snapshot into a stream.
 pub type WriteSnapshot = Box<dyn FnOnce(&mut dyn Write) -> Result<(), SnapshotError> + Send>;
@@ -40,8 +39,8 @@ pub(super) struct Job {
     /// How many of this node's snapshots are kept, including the new one. Those that are ahead don't count.
     pub(super) keep: usize,
     pub(super) retention: Arc<Retention>,
-    /// Bytes to leave free if the directory is on the data directory's disk.
-    pub(super) free_bytes_min: u64,
+    /// The levels of the data directory's disk.
+    pub(super) levels: SpaceLevels,
     /// Cancels the snapshot.
     pub(super) stop: CancellationToken,
     pub(super) write: WriteSnapshot,
@@ -68,6 +67,7 @@ impl Job {
         let path = directory.join(&name);
         let retention = Arc::clone(&self.retention);
         let keep = self.keep;
+        let share = self.share();
         if path.exists() {
             // The state hasn't changed since the existing snapshot, so only the file's time is
             // updated.
@@ -90,8 +90,26 @@ impl Job {
         })?;
         let expired = retention.timeline().expire(&files, saved, keep);
         let removed = expired.iter().try_for_each(|old| fs::remove_file(directory.join(&old.name)));
-        let removed = removed.map(|()| expired.len()).map_err(failed);
+        let removed =
+            removed.and_then(|()| share.map(|share| share.enforce(&directory)).transpose());
+        let removed = removed.map(|_| expired.len()).map_err(failed);
         Ok(Saved { path, bytes: saved.bytes, removed })
+    }
+
+    /// Enforces the snapshots' share of the data's disk, without saving one.
+    pub(super) fn give_way(&self) -> io::Result<()> {
+        let Some(share) = self.share() else { return Ok(()) };
+        self.retention.protect(&share.own.list()?)?;
+        share.enforce(&self.directory).map(drop)
+    }
+
+    /// Returns `None` unless the directory is on the data's disk.
+    fn share(&self) -> Option<Share> {
+        shares_disk(&self.directory, &self.data_dir).then(|| Share {
+            own: self.own_files(),
+            retention: Arc::clone(&self.retention),
+            levels: self.levels,
+        })
     }
 
     pub(super) fn own_files(&self) -> OwnFiles {
@@ -109,11 +127,10 @@ impl Job {
     fn write_and_check(self, part: &Path) -> Result<(), SaveError> {
         let failed = |error| SaveError::in_directory(&self.directory, error);
         let file = create(part).map_err(failed)?;
-        let free_bytes_min =
-            shares_disk(&self.directory, &self.data_dir).then_some(self.free_bytes_min);
         let guarded = Guarded {
             file,
-            free_bytes_min,
+            directory: &self.directory,
+            share: self.share(),
             unchecked: CHECK_BYTES,
             stop: &self.stop,
             failure: None,
@@ -152,8 +169,9 @@ fn shares_disk(one: &Path, other: &Path) -> bool {
 /// A file whose writes fail if the node's own disk is nearly full or the node is shutting down.
 struct Guarded<'s> {
     file: File,
+    directory: &'s Path,
     /// Set if the file is on the node's own disk.
-    free_bytes_min: Option<u64>,
+    share: Option<Share>,
     /// Bytes written since the last check.
     unchecked: usize,
     stop: &'s CancellationToken,
@@ -170,11 +188,12 @@ impl Guarded<'_> {
         if self.stop.is_cancelled() {
             return Err(io::Error::other("the node is stopping"));
         }
-        if let Some(free_bytes_min) = self.free_bytes_min {
-            let disk = rustix::fs::fstatvfs(&self.file)?;
-            if disk.f_bavail.saturating_mul(disk.f_frsize) < free_bytes_min {
-                return Err(io::Error::from(io::ErrorKind::StorageFull));
-            }
+        // The margin is what can be written before the next check.
+        if let Some(share) = &self.share
+            && share.enforce(self.directory)?.saturating_sub(CHECK_BYTES as u64)
+                < share.levels.trim_bytes
+        {
+            return Err(io::Error::from(io::ErrorKind::StorageFull));
         }
         Ok(())
     }

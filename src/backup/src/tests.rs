@@ -13,7 +13,8 @@ use tokio_util::sync::CancellationToken;
 use super::WriteSnapshot;
 use super::error::SaveError;
 use super::retention::Retention;
-use super::save::{FREE_BYTES_MIN, Job, newest};
+use super::save::{Job, newest};
+use peat_gateway_cluster::SpaceLevels;
 
 /// Starts a single-node cluster that has state to save.
 async fn node(folder: &Path) -> Node {
@@ -58,7 +59,7 @@ fn job(handle: &Handle, folder: &Path, keep: usize) -> Job {
         node_id: handle.node_id(),
         index,
         keep,
-        free_bytes_min: FREE_BYTES_MIN,
+        levels: SpaceLevels::default(),
         retention: retention(folder, index),
         stop: CancellationToken::new(),
         write,
@@ -149,8 +150,9 @@ async fn failed_snapshot_keeps_the_old_ones_and_leaves_no_partial_file() {
         error
     };
     let writing = |write: WriteSnapshot| Job { write, ..job(&handle, folder.path(), 1) };
-    let full =
-        attempt(Job { free_bytes_min: u64::MAX, ..job(&handle, folder.path(), 1) }).to_string();
+    let levels =
+        SpaceLevels { trim_bytes: u64::MAX, backups_bytes: u64::MAX, ..SpaceLevels::default() };
+    let full = attempt(Job { levels, ..job(&handle, folder.path(), 1) }).to_string();
     assert!(full.contains("PEAT_BACKUP_KEEP") && full.contains("backups"), "{full}");
     // The backup directory isn't to blame for a full disk elsewhere.
     let elsewhere = attempt(writing(Box::new(|_| Err(Failed("No space left on device".into())))));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::health::Alarm;
 use crate::node::core::Core;
 use crate::store::space::Space;
+use crate::store::space::SpaceLevels;
 use crate::store::stall::SyncTimes;
 
 /// The counters and gauges that the disk and data checks update.
@@ -21,6 +22,7 @@ pub(crate) struct Checks {
     pub(super) log_bytes: AtomicU64,
     free_bytes: AtomicU64,
     total_bytes: AtomicU64,
+    low_bytes: AtomicU64,
     /// Overrides the measured space in tests.
     #[cfg(test)]
     injected_space: std::sync::Mutex<Option<Space>>,
@@ -37,6 +39,10 @@ pub struct NodeHealth {
     pub sync_under_way: Option<Duration>,
     /// Size and free space of the data directory's file system; zeros until first measured.
     pub space: Space,
+    /// The levels that apply to that file system.
+    pub space_levels: SpaceLevels,
+    /// Whether this node is below [`SpaceLevels::trim_bytes`] or, if it leads, any voter is.
+    pub needs_space: bool,
     /// Total size of the log entries, in bytes.
     pub log_bytes: u64,
     /// Number of state hash comparisons that confirmed this node's state at an index that another node
@@ -76,7 +82,8 @@ impl Checks {
         None
     }
 
-    pub(super) fn set_space(&self, space: Space) {
+    pub(super) fn set_space(&self, space: Space, low_bytes: u64) {
+        self.low_bytes.store(low_bytes, Ordering::Relaxed);
         self.free_bytes.store(space.free_bytes, Ordering::Relaxed);
         self.total_bytes.store(space.total_bytes, Ordering::Relaxed);
     }
@@ -91,6 +98,9 @@ impl Checks {
                 free_bytes: count(&self.free_bytes),
                 total_bytes: count(&self.total_bytes),
             },
+            space_levels: SpaceLevels::above(count(&self.low_bytes), count(&self.total_bytes)),
+            needs_space: core.health.needs_space.load(Ordering::Relaxed)
+                || core.health.voter_needs_space.load(Ordering::Relaxed),
             log_bytes: count(&self.log_bytes),
             comparisons: count(&self.comparisons),
             compared_index: count(&self.compared_index),

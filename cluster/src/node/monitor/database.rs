@@ -103,7 +103,8 @@ pub(crate) async fn compact_in_turn(core: &Core) {
 pub(crate) async fn reclaim(core: &Core) {
     loop {
         sleep(INTERVAL).await;
-        let is_full = core.health.has(AlarmKind::NoSpace);
+        let is_full = core.health.has(AlarmKind::NoSpace)
+            || core.health.needs_space.load(std::sync::atomic::Ordering::Relaxed);
         let Some(garbage) = core.store.take_garbage(is_full) else { continue };
         // A compaction keeps every row that a view still shows, such as that of a backup.
         while core.store.is_in_use(&garbage) {

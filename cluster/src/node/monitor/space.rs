@@ -12,6 +12,7 @@
 //! status`, and exits when its disk is completely full.
 
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use peat_gateway_host::internal::Diagnosis;
@@ -26,7 +27,7 @@ use crate::node::core::Core;
 use crate::node::status;
 use crate::node::transfer::transfer_leadership;
 use crate::status::{NodeStatus, Role};
-use crate::store::space::{SpaceLimits, measure};
+use crate::store::space::{SpaceLevels, SpaceLimits, measure};
 
 /// Interval between checks of the free space.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -98,7 +99,9 @@ async fn check_local(core: &Core, checks: &Checks, root: &Path, limits: &Storage
         }
         Err(_) => return,
     };
-    checks.set_space(space);
+    checks.set_space(space, limits.low_bytes);
+    let levels = SpaceLevels::above(limits.low_bytes, space.total_bytes);
+    core.health.needs_space.store(space.free_bytes < levels.trim_bytes, Ordering::Relaxed);
     let short = core.health.has(AlarmKind::NoSpace);
     if space.free_bytes < limits.low_bytes {
         // Whole MiB keep the alarm's text from changing with every write.
@@ -120,6 +123,7 @@ async fn check_local(core: &Core, checks: &Checks, root: &Path, limits: &Storage
 async fn check_voters(core: &Core) {
     if core.leader() != Some(core.node_id()) {
         core.health.clear(AlarmKind::QuorumNoSpace);
+        core.health.voter_needs_space.store(false, Ordering::Relaxed);
         return;
     }
     let voters: Vec<u64> = {
@@ -129,6 +133,8 @@ async fn check_voters(core: &Core) {
     };
     let mut members = status::members(core, QUERY_TIMEOUT).await;
     members.retain(|member| voters.contains(&member.node_id.0));
+    let needs_space = members.iter().any(|member| member.needs_space);
+    core.health.voter_needs_space.store(needs_space, Ordering::Relaxed);
     match decide(core.node_id(), &members, voters.len()) {
         Decision::Nothing => core.health.clear(AlarmKind::QuorumNoSpace),
         Decision::Reject(short) => {
@@ -202,6 +208,7 @@ mod tests {
             versions: None,
             problem: None,
             state_hash: None,
+            needs_space: false,
             build_version: String::new(),
             alarms: if short { vec![alarm] } else { Vec::new() },
         }

@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use peat_gateway_cluster::{NodeHealth, SpaceLevels};
 use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::ProblemKind;
@@ -24,17 +25,24 @@ const WINDOWS: [(usize, u64); 4] =
     [(20, 3 * 3600), (120, 4 * 86_400), (720, HORIZON_S), (2880, HORIZON_S)];
 /// The number of samples for which a forecast outlasts its evidence, so that the warning doesn't flap.
 const HOLD_SAMPLES: u32 = 60;
+const CONSEQUENCES: &str =
+    "old backups on it, and then the events that halted sinks hold, are deleted before writes stop";
+const REMEDY: &str = "enlarge it, or limit the history with `peat-gateway org set-retention`";
 
 /// Keeps the metric and the problem up to date for as long as it is polled.
 pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
     let gauge = register(&registry, catalog::DISK_FULL_IN_SECONDS.int_gauge());
     let mut forecast = Forecast::default();
     let refresh = async move || {
-        let space = handle.health().space;
+        let NodeHealth { space, space_levels: levels, .. } = handle.health();
+        let usable_bytes = space.free_bytes.saturating_sub(levels.low_bytes);
         // The size is 0 until the disk has been measured, and if its monitor is turned off.
-        let full_in_s = (space.total_bytes > 0).then(|| forecast.add(space.free_bytes)).flatten();
+        let full_in_s = (space.total_bytes > 0).then(|| forecast.add(usable_bytes)).flatten();
         gauge.set(full_in_s.map_or(-1, u64::cast_signed));
-        problems.diagnose(ProblemKind::DISK_FORECAST, full_in_s.map(problem));
+        // Once old backups give way, the free space stops declining, although the disk keeps filling.
+        let is_short = (levels.low_bytes..levels.warning_bytes).contains(&space.free_bytes);
+        let diagnosis = full_in_s.map(problem).or_else(|| is_short.then(|| shortage(levels)));
+        problems.diagnose(ProblemKind::DISK_FORECAST, diagnosis);
         Ok(())
     };
     Periodic::new("forecast disk usage", Duration::from_secs(SAMPLE_S)).run(refresh).await;
@@ -99,11 +107,14 @@ fn problem(full_in_s: u64) -> Diagnosis {
         _ => format!("about {} days", (full_in_s + 43_200) / 86_400),
     };
     Diagnosis::new(
-        format!(
-            "at the current rate, the disk will be full in {time}, and writes stop shortly before"
-        ),
-        "enlarge it, or limit the history with `peat-gateway org set-retention`",
+        format!("at the current rate, the disk will be full in {time}; {CONSEQUENCES}"),
+        REMEDY,
     )
+}
+
+fn shortage(levels: SpaceLevels) -> Diagnosis {
+    let mib = levels.warning_bytes >> 20;
+    Diagnosis::new(format!("the disk has less than {mib} MiB free; {CONSEQUENCES}"), REMEDY)
 }
 
 #[cfg(test)]

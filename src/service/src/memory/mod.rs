@@ -256,6 +256,7 @@ impl Cluster for Memory {
             term: TERM,
             applied_index: state.index,
             last_log_index: state.index,
+            needs_space: false,
             state_hash: Some(state.hash.digest()),
             build_version: "test".to_owned(),
             versions: Some(NodeVersions { min: 1, max: VERSION, agrees_in: Duration::ZERO }),

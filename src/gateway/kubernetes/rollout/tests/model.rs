@@ -344,6 +344,7 @@ impl Model {
             matched_index: None,
             lag: None,
             last_contact_ms: None,
+            needs_space: false,
             state_hash: None,
             build_version: String::new(),
             versions: None,
