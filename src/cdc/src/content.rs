@@ -17,6 +17,7 @@ use peat_gateway_state::{ReadError, Reader};
 
 use super::erasures::{Erased, due_erasures};
 use super::journal::{READ_BYTES_MAX, READ_EVENTS_MAX};
+use super::missed_deletions::MissedDeletions;
 use super::snapshot;
 pub use super::snapshot::state;
 
@@ -32,13 +33,24 @@ pub(crate) struct Contents {
     listed: BTreeMap<u64, (AppId, DocumentKey)>,
     /// The erasures that the sink has to send, even if their documents have changed or are gone. Read with `listed`.
     erasures: BTreeMap<u64, Erased>,
+    /// Whether `listed` has had the last document.
+    is_listed: bool,
+    deletions: MissedDeletions,
 }
 
 impl Contents {
     /// Starts reading from a view. Old rows can't be deleted until the value is dropped.
     pub(crate) fn new(view: Box<dyn Reader + Send>, sink: Sink) -> Result<Self, ReadError> {
         let through = query::journal_bounds(view.as_ref(), &sink.org_id)?.last;
-        Ok(Self { view, sink, through, listed: BTreeMap::new(), erasures: BTreeMap::new() })
+        Ok(Self {
+            view,
+            sink,
+            through,
+            listed: BTreeMap::new(),
+            erasures: BTreeMap::new(),
+            is_listed: false,
+            deletions: MissedDeletions::default(),
+        })
     }
 
     /// Returns the sink's next documents after sequence `after`, and the last sequence that the read covered.
@@ -46,9 +58,10 @@ impl Contents {
         let view = self.view.as_ref();
         let Sink { org_id, filter, created_at, .. } = &self.sink;
         self.listed = self.listed.split_off(&(after + 1));
-        if self.listed.is_empty() {
+        if self.listed.is_empty() && !self.is_listed {
             self.listed = query::documents_changed_after(view, org_id, after, SCAN_DOCUMENTS_MAX)?;
             let is_partial = self.listed.len() >= SCAN_DOCUMENTS_MAX;
+            self.is_listed = !is_partial;
             let last = self.listed.keys().next_back().filter(|_| is_partial).copied();
             self.erasures = due_erasures(view, &self.sink)?;
             self.erasures.retain(|at, _| after < *at && *at <= last.unwrap_or(self.through));
@@ -58,8 +71,9 @@ impl Contents {
         }
         let mut events = Vec::new();
         let mut bytes = 0;
-        let mut covered = self.through;
-        for (sequence, (app, key)) in self.listed.iter().take(READ_EVENTS_MAX) {
+        let end = self.deletions.advance(view, &self.sink, after)?.min(self.through);
+        let mut covered = end;
+        for (sequence, (app, key)) in self.listed.range(..=end).take(READ_EVENTS_MAX) {
             covered = *sequence;
             if let Some(erased) = self.erasures.get(sequence) {
                 events.push(snapshot::erasure(view, org_id, app, key, &erased.trace)?);
@@ -77,6 +91,9 @@ impl Contents {
                 break;
             }
         }
+        events.extend(self.deletions.up_to(covered));
+        events.sort_by_key(|event| event.sequence);
+        events.dedup_by_key(|event| event.sequence);
         Ok((events, covered))
     }
 }

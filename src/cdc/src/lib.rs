@@ -62,6 +62,7 @@ mod journal;
 mod lanes;
 mod lineage;
 mod metrics;
+mod missed_deletions;
 mod open;
 mod outbox;
 mod preflight;

@@ -1,18 +1,23 @@
-//! Deletes journal rows that every enabled sink has acknowledged and whose retention period has passed. When
-//! the organization's quota is nearly exhausted, acknowledged rows are deleted regardless of age. If that
-//! doesn't free enough space, the trimmer suspends the sinks that still need the oldest rows.
+//! Deletes journal rows that every sink has acknowledged and whose retention period has passed. A halted sink holds its
+//! events like any other, until something has to give:
 //!
-//! Only committed cursors are considered. `apply` checks again and rejects a trim of rows that a sink still
+//! ```text
+//!   the quota is nearly exhausted   acknowledged rows of any age go, then those of the slowest halted sinks. If that isn't
+//!                                   enough, the slowest running sinks are suspended, which halts them.
+//!   a disk is short of space        the rows that only halted sinks hold go.
+//! ```
+//!
+//! Only committed cursors are considered. `apply` checks again and rejects a trim of rows that a running sink still
 //! needs, so a sink that is enabled concurrently loses no events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ReadError;
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::record::HaltCause;
+use peat_gateway_state::record::{HaltCause, Sink};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -86,7 +91,8 @@ async fn suspend_lagging_sinks<J: Journal>(
         return Ok(());
     }
     let overdue = unix_ms().saturating_sub(milliseconds(SUSPEND_GRACE_PERIOD));
-    let sink_positions = journal.sink_positions(org).map_err(read_failed)?;
+    let mut sink_positions = journal.sink_positions(org).map_err(read_failed)?;
+    sink_positions.retain(|(sink, _)| sink.enabled);
     let Some(slowest) = sink_positions.iter().map(|(_, after)| *after).min() else { return Ok(()) };
     let waiting = journal.events(org, slowest).map_err(read_failed)?;
     if waiting.first().is_some_and(|oldest| oldest.event.observed_at <= overdue) {
@@ -103,6 +109,9 @@ pub(crate) async fn round<J: Journal>(
     states: &mut BTreeMap<OrgId, TrimState>,
 ) -> Result<(), WorkError> {
     for TrimPlan { org, through, is_early } in plan_blocking(journal, unix_ms(), states).await? {
+        if is_early && !journal.extent(&org).map_err(read_failed)?.nearly_full {
+            continue;
+        }
         let mut before = None;
         for _ in 0..COMMANDS_PER_ROUND_MAX {
             match journal.trim(org.clone(), through).await {
@@ -164,11 +173,9 @@ fn plan<J: Journal>(
     let mut states = BTreeMap::new();
     let retention_ms = journal.retention_ms()?;
     for extent in journal.extents()? {
-        let limit = journal
-            .sink_positions(&extent.org_id)?
-            .iter()
-            .map(|(_, after)| *after)
-            .fold(extent.last, u64::min);
+        let stops = stops(&journal.sink_positions(&extent.org_id)?, &extent);
+        let limit = if journal.needs_space() { stops.last() } else { stops.first() };
+        let limit = *limit.expect("the running sinks or the journal's end are a stop");
         let mut state = before.get(&extent.org_id).copied().unwrap_or_default();
         let expired_before = now_ms.saturating_sub(retention_ms);
         let through = match retention_ms {
@@ -181,15 +188,24 @@ fn plan<J: Journal>(
                 &mut state.oldest_retained,
             )?,
         };
-        let is_early = extent.nearly_full && limit > through;
-        let through = if is_early { limit } else { through };
         state.was_nearly_full = extent.nearly_full;
-        if through > extent.trimmed && through > state.trimmed_through {
-            planned.push(TrimPlan { org: extent.org_id.clone(), through, is_early });
-        }
+        let early = stops.into_iter().filter(|stop| extent.nearly_full && *stop > through);
+        let plan = |through, is_early| TrimPlan { org: extent.org_id.clone(), through, is_early };
+        let plans = [plan(through, false)].into_iter().chain(early.map(|stop| plan(stop, true)));
+        let done = extent.trimmed.max(state.trimmed_through);
+        planned.extend(plans.filter(|plan| plan.through > done));
         states.insert(extent.org_id, state);
     }
     Ok((planned, states))
+}
+
+/// Returns the sequences that a trim passes only if it must, ascending: those of the halted sinks, and last the one that
+/// it never passes. A sink that already has a gap holds nothing, because it will catch up from snapshots.
+fn stops(positions: &[(Sink, u64)], extent: &JournalExtent) -> BTreeSet<u64> {
+    let running = positions.iter().filter(|(sink, _)| sink.enabled);
+    let end = running.map(|(_, after)| *after).fold(extent.last, u64::min);
+    let holding = positions.iter().map(|(_, after)| *after);
+    holding.filter(|after| (extent.trimmed..end).contains(after)).chain([end]).collect()
 }
 
 /// An event that hadn't expired when it was read.

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_state::ids::{AppId, DocumentKey};
+use peat_gateway_state::internal::{SAFE_DEFAULTS_FROM, cursor_lag};
+use peat_gateway_state::query::JournalBounds;
 use peat_gateway_state::record::{
-    Backfill, Coverage, Document, EventKind, Sink, SinkFilter, SkipReason,
+    Backfill, Coverage, Cursor, Document, EventKind, Sink, SinkFilter, SkipReason,
 };
 use peat_gateway_state::{ReadError, Reader, query};
 use tokio::time::{Instant, sleep_until};
@@ -23,6 +25,8 @@ const COUNTED_MAX: usize = 1000;
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 /// After counting, the sink waits this many times as long before it counts again.
 const RECOUNT_DELAY_FACTOR: u32 = 200;
+/// The share of the journal's quota from which a halted sink's events cause a warning: half of what forces a trim.
+const HELD_SHARE_WARNED: f64 = 0.4;
 
 /// Keeps a sink's warnings up to date, until the future is dropped. Its worker must have recorded the current settings.
 pub(crate) async fn watch<J: Journal>(journal: &Arc<J>, sink: &Sink, log: &AttemptLog) -> ! {
@@ -60,8 +64,8 @@ pub(crate) async fn watch<J: Journal>(journal: &Arc<J>, sink: &Sink, log: &Attem
     std::future::pending().await
 }
 
-/// Returns the warnings to show for a sink: those that its worker has reported, and those about withheld content and
-/// a verification's differences, which need no worker.
+/// Returns the warnings to show for a sink: those that its worker has reported, and those about the journal, withheld content
+/// and a verification's differences, which need no worker.
 ///
 /// # Errors
 /// The state can't be read.
@@ -69,6 +73,7 @@ pub fn sink_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, Read
     let reported = query::sink_history(view, &sink.org_id, &sink.sink_id)?.warnings;
     let record = query::coverage(view, sink)?;
     let mut warnings = reported.unwrap_or_default();
+    warnings.extend(journal_warning(view, sink)?);
     warnings.extend(withheld::warnings(&record.withheld.unwrap_or_default()));
     warnings.extend(record.differences.filter(|known| !known.is_accepted).map(|known| {
         format!(
@@ -78,6 +83,42 @@ pub fn sink_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, Read
         )
     }));
     Ok(warnings)
+}
+
+/// Warns that a sink has missed events, or is halted and soon will.
+fn journal_warning(view: &dyn Reader, sink: &Sink) -> Result<Option<String>, ReadError> {
+    let org = &sink.org_id;
+    let cursor = query::cursor(view, org, &sink.sink_id)?.unwrap_or_default();
+    if !sink.enabled {
+        let JournalBounds { trimmed, last, bytes, .. } = query::journal_bounds(view, org)?;
+        let after = cursor.needs_journal_after();
+        if after < trimmed {
+            return Ok(Some(format!(
+                "events {} to {trimmed} were trimmed while the sink was halted; `sink resume` sends the current documents instead",
+                after + 1
+            )));
+        }
+        let all = cursor_lag(view, org, &Cursor { acknowledged: trimmed, ..Cursor::default() })?;
+        let held = cursor_lag(view, org, &Cursor { acknowledged: after, ..Cursor::default() })?;
+        let held_bytes = bytes as f64 * held as f64 / all.max(1) as f64;
+        let quota =
+            query::organization(view, org)?.map_or(0, |found| found.quotas.max_journal_bytes);
+        if last > after && held_bytes >= quota as f64 * HELD_SHARE_WARNED {
+            return Ok(Some(
+                "the events that the sink holds will be trimmed once the journal is nearly full; run `sink resume`, or \
+                 raise the organization's max_journal_bytes"
+                    .to_owned(),
+            ));
+        }
+    }
+    // An earlier cluster version can't dismiss this warning.
+    let version = query::settings(view)?.map_or(0, |settings| settings.version);
+    Ok(cursor.missed.filter(|_| version >= SAFE_DEFAULTS_FROM).map(|(first, last)| {
+        format!(
+            "events {first} to {last} were replaced by the documents' current content, so intermediate changes are missing; \
+             run `sink backfill --dismiss` to accept that"
+        )
+    }))
 }
 
 /// Returns a warning for each way in which a sink's destination is out of date because its settings were changed, or an

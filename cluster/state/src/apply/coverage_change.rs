@@ -5,8 +5,9 @@ use super::{coverage, cursors, repair, sink_history, sink_row};
 use crate::command::{Actor, ChangeCoverage, CoverageChange, RepairFrom};
 use crate::outcome::Outcome;
 use crate::query;
-use crate::record::{BACKFILLS_MAX, Backfill, Coverage, PendingRepair, Sink, SkipReason};
+use crate::record::{BACKFILLS_MAX, Backfill, Coverage, Cursor, PendingRepair, Sink, SkipReason};
 use crate::rejection::Message;
+use crate::version_gates::SAFE_DEFAULTS_FROM;
 
 pub(super) fn apply(
     work: &mut ApplyContext<'_>,
@@ -43,6 +44,10 @@ pub(super) fn apply(
             }
             coverage.differences.iter_mut().for_each(|known| known.is_accepted = true);
             coverage.periods.iter_mut().for_each(|periods| periods.dismissed_at = work.entry.now);
+            let cursor = query::cursor(&work.rows, &org_id, &sink_id)?.unwrap_or_default();
+            if cursor.missed.is_some() && work.has_version(SAFE_DEFAULTS_FROM)? {
+                cursors::write(work, &org_id, &sink_id, Cursor { missed: None, ..cursor })?;
+            }
         }
         CoverageChange::Repair(is_confirmed) => {
             let Some(pending) = coverage.repair.filter(|one| one.revision == sink.revision) else {

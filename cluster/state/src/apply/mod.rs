@@ -45,6 +45,7 @@ mod jobs;
 mod journal;
 mod links;
 mod membership;
+mod missed_deletions;
 mod notification;
 mod organization;
 mod overlay;

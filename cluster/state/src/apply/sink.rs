@@ -15,6 +15,7 @@ use crate::record::{
 };
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::SAFE_DEFAULTS_FROM;
 
 /// Creates an enabled sink with its cursor.
 pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decided {
@@ -135,12 +136,17 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateSink) -> Decide
 
 /// Re-enables a halted sink.
 pub(super) fn resume(work: &mut ApplyContext<'_>, sink: Sink) -> Decided {
-    cursors::catch_up_with_trimming(work, &sink.org_id, &sink.sink_id)?;
+    let cursor = query::cursor(&work.rows, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
+    let trimmed = query::counters(&work.rows, &sink.org_id)?.journal_trimmed;
+    // A sink that was halted while it received snapshots hasn't missed the events that those replace.
+    if cursor.needs_journal_after() < trimmed || !work.has_version(SAFE_DEFAULTS_FROM)? {
+        cursors::catch_up_with_trimming(work, &sink.org_id, &sink.sink_id)?;
+    }
     sink_history::reset(work, &sink)?;
     write(work, Sink { enabled: true, halt: None, ..sink })
 }
 
-/// Stops delivery to a sink, which then no longer blocks journal trimming.
+/// Stops delivery to a sink, so that the leader may trim its events if it must.
 pub(super) fn halt(work: &mut ApplyContext<'_>, sink: Sink, cause: HaltCause) -> Decided {
     let is_recorded = version::current(&work.rows)? >= DELIVERY_FROM;
     let halt = is_recorded.then_some(Halt { cause, since: work.entry.now });

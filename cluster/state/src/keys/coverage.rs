@@ -45,6 +45,11 @@ pub(crate) fn deleted_sink_range(org: &OrgId) -> KeyRange {
     kinds::DELETED_SINK.prefix(&[org.as_str()]).range()
 }
 
+/// Returns the key in [`crate::Space::EventIndex`] of a trimmed deletion that a sink hasn't acknowledged.
+pub fn missed_deletion(org: &OrgId, sequence: u64) -> Vec<u8> {
+    kinds::MISSED_DELETION.prefix(&[org.as_str()]).number(sequence).into_bytes()
+}
+
 /// Returns the key in [`crate::Space::EventIndex`] of the time at which a formation was deleted.
 pub fn deleted_formation(org: &OrgId, app: &AppId) -> Vec<u8> {
     kinds::DELETED_FORMATION.in_formation(org, app).into_bytes()

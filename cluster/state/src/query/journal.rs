@@ -105,6 +105,27 @@ pub fn journal_events(
     Ok(found)
 }
 
+/// Returns the first trimmed deletions after a sequence that are kept for sinks. Stops soon after `events_max`.
+pub fn missed_deletions(
+    reader: &dyn Reader,
+    org: &OrgId,
+    after: u64,
+    events_max: usize,
+) -> Result<Vec<JournaledEvent>, ReadError> {
+    let from = after.saturating_add(1);
+    let range = (keys::missed_deletion(org, from), keys::missed_deletion(org, u64::MAX));
+    let bound_from = bound_ids_from(reader)?;
+    let mut found = Vec::new();
+    scan_records(reader, Space::EventIndex, &range, false, &mut |_, row: JournalRow| {
+        for (sequence, mut event) in row.into_events(org, from) {
+            event.bind_id(sequence, bound_from);
+            found.push(JournaledEvent { sequence, event });
+        }
+        found.len() < events_max
+    })?;
+    Ok(found)
+}
+
 /// Returns when the first event above sequence `after` was observed, in Unix ms; `None` if the journal has
 /// none.
 pub fn observed_after(

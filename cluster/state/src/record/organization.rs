@@ -129,4 +129,7 @@ pub struct OrganizationCounters {
     /// value, [`super::Document::sequence`] is only a unique number and not a real journal position.
     #[n(5)]
     pub numbered_through: Option<u64>,
+    /// The number of [`crate::keys::missed_deletion`] rows; `None` if there are none. Since version 12.
+    #[n(6)]
+    pub missed_deletions: Option<u32>,
 }

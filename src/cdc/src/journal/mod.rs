@@ -124,8 +124,13 @@ pub(crate) trait Journal: Send + Sync + 'static {
         stopping: &Relocation,
     ) -> impl Future<Output = Result<(), WorkError>> + Send;
 
-    /// Returns an organization's enabled sinks, each with the sequence after which it needs the journal.
+    /// Returns an organization's sinks, each with the sequence after which it needs the journal.
     fn sink_positions(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError>;
+
+    /// Whether a voter's disk is so short of space that writes will soon be rejected.
+    fn needs_space(&self) -> bool {
+        false
+    }
 
     /// Returns a view of the current state, for reading documents.
     fn view(&self) -> Box<dyn Reader + Send>;

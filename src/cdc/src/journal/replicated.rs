@@ -141,13 +141,16 @@ impl Journal for ReplicatedJournal {
 
     fn sink_positions(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError> {
         let view = self.work.handle.local_view();
-        let enabled =
-            query::sinks(&view, org, None, usize::MAX)?.into_iter().filter(|sink| sink.enabled);
+        let sinks = query::sinks(&view, org, None, usize::MAX)?;
         let position = |sink: Sink| {
             let cursor = query::cursor(&view, org, &sink.sink_id)?.unwrap_or_default();
             Ok((sink, cursor.needs_journal_after()))
         };
-        enabled.map(position).collect()
+        sinks.into_iter().map(position).collect()
+    }
+
+    fn needs_space(&self) -> bool {
+        self.work.handle.health().needs_space
     }
 
     fn view(&self) -> Box<dyn Reader + Send> {

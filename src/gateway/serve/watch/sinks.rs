@@ -118,7 +118,9 @@ impl Condition {
             SinkState::Waiting | SinkState::Refusing if cursor.letters.is_some() => {
                 Self::DeadLetters
             }
-            SinkState::Running | SinkState::Waiting if has_warnings => Self::Warnings,
+            SinkState::Running | SinkState::Waiting | SinkState::Paused if has_warnings => {
+                Self::Warnings
+            }
             _ => return None,
         })
     }

@@ -276,6 +276,8 @@ kinds! {
         Organization, InSteps, Unbounded, Own;
     LEFTOVER_DOCUMENT as "leftover_document" in EventIndex [Org, NO_ID, Is("leftovers"), App, Id]:
         Organization, InSteps, Unbounded, Own;
+    MISSED_DELETION as "missed_deletion" in EventIndex [Org, NO_ID, Is("missed"), Bytes(8)]:
+        Organization, InSteps, Unbounded, Own;
     DELETED_SINK as "deleted_sink" in EventIndex [Org, NO_ID, Is("sinks"), Bytes(4)]:
         Organization, InSteps, Unbounded, Own;
 

@@ -292,6 +292,7 @@ fn records(samples: &mut Samples) {
             journal_trimmed: 4,
             journal_bytes: 70_000,
             numbered_through: None,
+            missed_deletions: None,
         },
     );
     samples.add("full", &formation());

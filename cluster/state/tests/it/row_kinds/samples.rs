@@ -115,6 +115,7 @@ fn of_organization(all: &mut Samples, org: &OrgId, id: &str) {
     all.shared("successors", Cluster, OwnedRow::Successors.key(Some(org)));
     all.shared("pending_deletions", Cluster, OwnedRow::Deletions.key(Some(org)));
     all.shared("version_limit", Cluster, OwnedRow::VersionLimit.key(Some(org)));
+    all.shared("missed_deletion", EventIndex, keys::missed_deletion(org, 9));
     all.shared("deleted_sink", EventIndex, keys::deleted_sink(org, 9));
     all.shared("deleted_formation", EventIndex, keys::deleted_formation(org, &app(id)));
     all.shared("leftover_document", EventIndex, keys::leftover(org, &app(id), &doc("a:b")));

@@ -176,8 +176,11 @@ impl Journal for MemoryJournal {
 
     fn sink_positions(&self, _org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError> {
         let state = self.state.lock().unwrap();
-        let enabled = state.sinks.values().filter(|sink| sink.enabled);
-        Ok(enabled.map(|sink| (sink.clone(), state.cursors[&sink.sink_id].acknowledged)).collect())
+        Ok(state
+            .sinks
+            .values()
+            .map(|sink| (sink.clone(), state.cursors[&sink.sink_id].acknowledged))
+            .collect())
     }
 
     fn view(&self) -> Box<dyn Reader + Send> {
