@@ -245,6 +245,7 @@ async fn upgrade_assigns_formations_permanent_slots_that_match_on_all_nodes() {
         org_id: acme(),
         app_id: AppId::from_trusted("a"),
         expected_revision: None,
+        sends_deletions: None,
     };
     let delete = Envelope::new(actor(), Command::DeleteFormation(delete));
     assert_eq!(node.propose(&delete, TIMEOUT).await.unwrap().outcome, Outcome::Done);

@@ -14,12 +14,13 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::deletion::{Deletion, delete};
+use super::deletion::delete;
 use super::paging::{Paging, cursor_after};
-use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
+use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest, WriteRequestWithQuery};
 use super::response::{ApiResponse, HandlerResult};
 use super::selection::{ROWS_MAX, Selection};
 use crate::convert::formations::{credentials_view, formation_view};
+use peat_gateway_api_types::query::FormationDeletionQuery;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -125,19 +126,32 @@ async fn update_formation(
     ))
 }
 
-/// Deletes a formation with its root of trust, peers and documents. Its events stay in the journal.
+/// Deletes a formation with its root of trust, peers and documents. Its events can no longer be read, and reach only
+/// the sinks that are still owed them.
 #[utoipa::path(
     delete,
     path = "/orgs/{org_id}/formations/{app_id}",
     tag = "formations",
-    params(DryRunQuery),
+    params(FormationDeletionQuery),
     responses((status = 204), (status = 200, body = DeletionPreview, description = "With dry_run: what would be removed"))
 )]
 async fn delete_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    deletion: Deletion,
+    deletion: WriteRequestWithQuery<Empty, FormationDeletionQuery>,
 ) -> HandlerResult<DeletionPreview> {
+    let WriteRequestWithQuery(request, FormationDeletionQuery { dry_run, send_deletions }) =
+        deletion;
+    if send_deletions == Some(true) && dry_run != Some(true) {
+        let deleting = api.service.formations.delete_everywhere(
+            &request.call,
+            &org,
+            &app,
+            request.expected_revision,
+        );
+        return Ok(ApiResponse::no_content(deleting.await?));
+    }
+    let deletion = WriteRequestWithQuery(request, DryRunQuery { dry_run });
     delete(&api, &org, Part::Formation(app), deletion).await
 }
 

@@ -34,7 +34,9 @@ impl Source {
     pub(crate) fn wants(&self, stored: &JournaledEvent) -> bool {
         let event = &stored.event;
         let filter = &self.sink.filter;
-        if event.is_presence() {
+        if self.renderer.withholds(stored) {
+            false
+        } else if event.is_presence() {
             self.renderer.has_presence && filter.has_formation(&event.app_id)
         } else {
             filter.matches(&event.app_id, &event.document, event.kind)

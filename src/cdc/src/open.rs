@@ -104,6 +104,7 @@ async fn open<J: Journal>(
             journal.report_coverage(sink, CoverageUpdate::Opened(opening)).await?;
             recorded = journal.coverage(sink)?.unwrap_or(recorded);
         }
+        renderer.deleted = query::deleted_content(journal.view().as_ref(), &sink.org_id)?;
         renderer.reformatted_through = recorded.reformatted_through;
         if is_for_worker && has_periods {
             let sink = sink.clone();

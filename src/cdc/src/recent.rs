@@ -125,6 +125,12 @@ impl Deliveries<'_> {
         if !self.source.wants(stored)
             || !self.cursor.covers(*sequence)
             || self.coverage.skips.iter().any(is_skipped)
+            || query::is_content_deleted(
+                self.view,
+                &self.source.sink.org_id,
+                &event.app_id,
+                *sequence,
+            )?
         {
             return Ok(false);
         }

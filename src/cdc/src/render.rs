@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::ids::SinkId;
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{
-    DeletionReason, EventKind, JournalEvent, Payload, Sink, derived_event_id,
+    DeletedContent, DeletionReason, EventKind, JournalEvent, Payload, Sink, derived_event_id,
 };
 
 use super::decoder::{Decoder, stored_after};
@@ -33,6 +34,9 @@ pub(crate) struct Renderer {
     pub(crate) reformatted_through: u64,
     /// The sequences of the deletions that the sink sends whatever its filter. A later erasure restarts the worker.
     pub(crate) erasures: BTreeSet<u64>,
+    sink_id: SinkId,
+    /// What the formations that were deleted before the worker started have left. A later removal restarts it.
+    pub(crate) deleted: Vec<DeletedContent>,
     pub(crate) decoder: Decoder,
 }
 
@@ -61,6 +65,8 @@ impl Renderer {
             predates_reasons: false,
             reformatted_through: 0,
             erasures: BTreeSet::new(),
+            sink_id: sink.sink_id.clone(),
+            deleted: Vec::new(),
             decoder,
         })
     }
@@ -77,6 +83,16 @@ impl Renderer {
             return stored.clone();
         }
         self.prepared(&self.decoded(stored)).into_owned()
+    }
+
+    /// Whether an event of the journal is a deleted formation's, and not for this sink.
+    pub(crate) fn withholds(&self, stored: &JournaledEvent) -> bool {
+        let deletion = self.deletion_of(stored);
+        deletion.is_some_and(|one| !one.reaches(&self.sink_id, stored.sequence, stored.event.kind))
+    }
+
+    fn deletion_of(&self, stored: &JournaledEvent) -> Option<&DeletedContent> {
+        self.deleted.iter().find(|one| one.covers(&stored.event.app_id, stored.sequence))
     }
 
     /// Encodes an event for delivery.
@@ -109,6 +125,16 @@ impl Renderer {
     }
 
     fn decoded<'e>(&self, stored: &'e JournaledEvent) -> Cow<'e, JournaledEvent> {
+        let JournaledEvent { sequence, event } = stored;
+        let is_blank =
+            |one: &DeletedContent| one.is_blank_for(&self.sink_id, *sequence, event.kind);
+        if event.deletion_reason() != Some(DeletionReason::Erased)
+            && self.deletion_of(stored).is_some_and(is_blank)
+        {
+            let mut blank = stored.clone();
+            DeletedContent::blank(&mut blank.event);
+            return Cow::Owned(blank);
+        }
         self.decoder.event(stored, self.unwrap_value == Some(true), self.redactor.as_ref())
     }
 

@@ -110,6 +110,10 @@ pub(super) struct DryRun {
 }
 
 impl DryRun {
+    pub(super) fn is_set(&self) -> bool {
+        self.dry_run
+    }
+
     /// Sends a delete request, or prints what it would remove.
     pub(super) async fn delete(
         &self,

@@ -8,8 +8,8 @@
 //! The progress is a row, so the next leader continues. Nothing can be created under an ID while its rows remain, and a
 //! new formation can't journal events before its predecessor's deletions, so a step never touches a new owner.
 
-use super::deleted_formations;
 use super::work::{ApplyContext, Decided, echo, reject};
+use super::{deleted_content, deleted_formations};
 use crate::ids::{AppId, OrgId};
 use crate::keys::kinds::{Owner, Removal};
 use crate::keys::{self, KeyRange, OwnedRow};
@@ -41,8 +41,18 @@ pub(super) fn begin(work: &mut ApplyContext<'_>, org: &OrgId, app: Option<&AppId
     advance(work, org, app, |deletion| deletion.rows = first_space.map(|space| (space, Vec::new())))
 }
 
+/// Sends the sinks the deletions of a deleted formation's documents, instead of the content that they are still owed.
+pub(super) fn remove_from_sinks(
+    work: &mut ApplyContext<'_>,
+    org: &OrgId,
+    app: &AppId,
+) -> Decided<()> {
+    deleted_content::remove_from_sinks(work, org, app)?;
+    send_deletions(work, org, app)
+}
+
 /// Starts to journal the deletions of a deleted formation's documents.
-pub(super) fn send_deletions(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
+fn send_deletions(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
     advance(work, org, Some(app), |deletion| deletion.sends_after = Some(Vec::new()))
 }
 

@@ -112,9 +112,10 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateFormation) -> D
 /// Deletes a formation with its genesis, certificates, tokens, peers and documents. Its events stay in the
 /// journal.
 pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteFormation) -> Decided {
-    let DeleteFormation { org_id, app_id, expected_revision } = command;
+    let DeleteFormation { org_id, app_id, expected_revision, sends_deletions } = command;
     let formation = existing(work, org_id, app_id)?;
     check_revision(*expected_revision, formation.revision)?;
+    super::deleted_content::record(work, org_id, app_id)?;
     work.rows.delete(Space::MeshId, keys::mesh_id(&formation.mesh_id))?;
     slots::free(&mut work.rows, &formation)?;
     // Tokens are keyed by organization and token ID, so they aren't in the formation's range.
@@ -131,6 +132,9 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteFormation) -> 
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.formations = counters.formations.saturating_sub(1);
     work.rows.put_record(Space::OrganizationCounters, keys::organization(org_id), &counters)?;
+    if *sends_deletions == Some(true) {
+        deletion_steps::remove_from_sinks(work, org_id, app_id)?;
+    }
     work.effects.configuration = true;
     work.effects.formations = true;
     Ok(Outcome::Done)

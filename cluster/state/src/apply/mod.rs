@@ -23,6 +23,7 @@ mod coverage;
 mod coverage_change;
 mod cursors;
 mod dead_letters;
+mod deleted_content;
 mod deleted_formations;
 mod deletion_steps;
 mod delivery;
@@ -401,7 +402,7 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
             Extension::ReportCoverage(command) => coverage::report(work, command),
             Extension::SendDeletions(command) => {
                 work.parent_organization(&command.org_id)?;
-                deletion_steps::send_deletions(work, &command.org_id, &command.app_id)?;
+                deletion_steps::remove_from_sinks(work, &command.org_id, &command.app_id)?;
                 Ok(Outcome::Done)
             }
             Extension::ChangeDirectory(command) => access::change_directory(work, command),

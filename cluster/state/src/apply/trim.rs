@@ -1,7 +1,7 @@
 //! Trimming the journal up to the slowest enabled sink.
 
-use super::missed_deletions;
 use super::work::{ApplyContext, Decided, reject};
+use super::{deleted_content, missed_deletions};
 use crate::command::TrimJournal;
 use crate::keys;
 use crate::outcome::Outcome;
@@ -61,6 +61,7 @@ pub(super) fn trim(work: &mut ApplyContext<'_>, command: &TrimJournal) -> Decide
         kept = missed_deletions::keep(work, org_id, missed, counters.journal_trimmed, kept)?;
         counters.missed_deletions = Some(kept).filter(|kept| *kept > 0);
         work.rows.put_record(Space::OrganizationCounters, keys::organization(org_id), &counters)?;
+        deleted_content::prune(work, org_id)?;
     }
     Ok(Outcome::Done)
 }

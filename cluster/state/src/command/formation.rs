@@ -75,4 +75,7 @@ pub struct DeleteFormation {
     /// The revision that the client saw (`If-Match`).
     #[n(2)]
     pub expected_revision: Option<u64>,
+    /// Whether the sinks get a deletion for each document, instead of the events that they are still owed. Since version 12.
+    #[n(3)]
+    pub sends_deletions: Option<bool>,
 }

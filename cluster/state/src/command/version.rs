@@ -76,6 +76,7 @@ impl Command {
     #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
     pub fn minimum_version(&self) -> u16 {
         match self {
+            Command::DeleteFormation(c) if c.sends_deletions.is_some() => SAFE_DEFAULTS_FROM,
             Command::RevokeCertificate(c) if c.revokes_token.is_some() => SAFE_DEFAULTS_FROM,
             Command::IssueCertificate(c)
                 if matches!(c.entitlement, Entitlement::Adopted | Entitlement::Unsigned(_)) =>

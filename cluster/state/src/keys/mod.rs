@@ -48,6 +48,8 @@ pub fn cluster(key: ClusterKey) -> Vec<u8> {
 pub enum OwnedRow {
     /// A list of [`crate::record::Erasure`].
     Erasures,
+    /// A list of [`crate::record::DeletedContent`].
+    DeletedContent,
     /// The maximum age of the chain's entries, in ms.
     AuditRetention,
     /// The [`crate::record::AuditHead`] of the last entry that retention has removed. Outlives the organization.
@@ -99,6 +101,7 @@ impl OwnedRow {
     fn kind(self) -> &'static RowKind {
         match self {
             Self::Erasures => &kinds::ERASURES,
+            Self::DeletedContent => &kinds::DELETED_CONTENT,
             Self::AuditRetention => &kinds::AUDIT_RETENTION,
             Self::AuditFloor => &kinds::AUDIT_FLOOR,
             Self::RestoredHead => &kinds::RESTORED_HEAD,

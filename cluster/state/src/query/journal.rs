@@ -1,10 +1,14 @@
 //! Reads of the journal.
 
+use std::collections::BTreeMap;
+
 use super::organization::organizations_in;
 use super::{counters, scan_records};
 use crate::command::COVERAGE_FROM;
+use crate::ids::AppId;
 use crate::ids::OrgId;
 use crate::keys;
+use crate::record::{DeletedContent, DeletionReason};
 use crate::record::{JournalEvent, JournalRow};
 use crate::space::{ReadError, Reader, Space};
 
@@ -103,6 +107,53 @@ pub fn journal_events(
         found.len() < events_max && bytes < bytes_max
     })?;
     Ok(found)
+}
+
+/// Returns what an organization's deleted formations have left in its journal and its dead letters.
+pub fn deleted_content(reader: &dyn Reader, org: &OrgId) -> Result<Vec<DeletedContent>, ReadError> {
+    let key = keys::OwnedRow::DeletedContent.key(Some(org));
+    Ok(super::record(reader, Space::Cluster, &key)?.unwrap_or_default())
+}
+
+/// Whether an event belongs to a formation that has been deleted, so that nobody may read its content.
+pub fn is_content_deleted(
+    reader: &dyn Reader,
+    org: &OrgId,
+    app: &AppId,
+    sequence: u64,
+) -> Result<bool, ReadError> {
+    // A formation that was deleted before cluster version 12 has no record.
+    Ok(super::formation(reader, org, app)?.is_none()
+        || deleted_content(reader, org)?.iter().any(|one| one.covers(app, sequence)))
+}
+
+/// Removes the content of deleted formations from events that someone is about to read.
+pub fn hide_deleted_content(
+    reader: &dyn Reader,
+    org: &OrgId,
+    events: &mut [JournaledEvent],
+) -> Result<(), ReadError> {
+    let deleted = deleted_content(reader, org)?;
+    let mut exists = BTreeMap::new();
+    for JournaledEvent { sequence, event } in events {
+        if !exists.contains_key(&event.app_id) {
+            exists.insert(
+                event.app_id.clone(),
+                super::formation(reader, org, &event.app_id)?.is_some(),
+            );
+        }
+        let is_deleted = !exists[&event.app_id]
+            || deleted.iter().any(|one| one.covers(&event.app_id, *sequence));
+        // The gateway's own deletions of these documents have no content, and keep their IDs.
+        let is_blank = matches!(
+            event.deletion_reason(),
+            Some(DeletionReason::FormationDeleted | DeletionReason::Erased)
+        );
+        if is_deleted && !is_blank && !event.is_presence() {
+            DeletedContent::blank(event);
+        }
+    }
+    Ok(())
 }
 
 /// Returns the first trimmed deletions after a sequence that are kept for sinks. Stops soon after `events_max`.

@@ -92,8 +92,9 @@ pub use ingress::{
 };
 pub use job::{dead_letters_of_job, job, job_progress, jobs, running_jobs};
 pub use journal::{
-    JournalBounds, JournaledEvent, bound_ids_from, journal_bounds, journal_events,
-    journal_organizations, journal_row, missed_deletions, observed_after, sequence_at,
+    JournalBounds, JournaledEvent, bound_ids_from, deleted_content, hide_deleted_content,
+    is_content_deleted, journal_bounds, journal_events, journal_organizations, journal_row,
+    missed_deletions, observed_after, sequence_at,
 };
 pub use membership::{removed_node, removed_nodes};
 pub use notification::{all_notifiers, notifier, notifier_secret, notifiers};

@@ -10,6 +10,7 @@ mod cluster;
 pub(crate) mod coverage;
 mod credential;
 mod dead_letter;
+mod deleted_content;
 mod deletion;
 mod delivery;
 pub(crate) mod device_keys;
@@ -76,6 +77,7 @@ pub use dead_letter::{
     DEAD_LETTER_BYTES_MAX, DEAD_LETTERS_MAX, DeadLetter, DeadLetterCount, DeadLetterSelector,
     DeadLetterState, RESPONSE_BYTES_MAX, ResponseHeader,
 };
+pub use deleted_content::DeletedContent;
 pub use deletion::{
     DOCUMENT_REQUESTS_MAX, Deletion, DeletionReason, DocumentAction, DocumentNotes,
     DocumentRequests, DocumentTotals, Erasure,

@@ -178,6 +178,7 @@ fn stale_revisions() -> Vec<Case> {
             org_id: org_id.clone(),
             app_id,
             expected_revision,
+            sends_deletions: None,
         }),
         Command::UpdateSink(UpdateSink { expected_revision, ..make::sink_change("acme", "S1") }),
         Command::DeleteSink(DeleteSink { org_id, sink_id, expected_revision }),

@@ -103,6 +103,7 @@ pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
                 org_id: org_id.clone(),
                 app_id: app_id.clone(),
                 expected_revision,
+                sends_deletions: None,
             }),
         ),
         (

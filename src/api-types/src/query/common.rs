@@ -96,6 +96,20 @@ pub struct DryRunQuery {
     pub dry_run: Option<bool>,
 }
 
+/// Options of a formation's deletion.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct FormationDeletionQuery {
+    /// Returns 200 with what would be removed, without deleting anything.
+    #[param(default = false)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dry_run: Option<bool>,
+    /// Sends the sinks a deletion for each document, instead of the events that they are still owed.
+    #[param(default = false)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub send_deletions: Option<bool>,
+}
+
 /// Options of a bootstrap.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]

@@ -23,6 +23,7 @@ use peat_gateway_keys::Keyring;
 use peat_gateway_net::guard;
 use peat_gateway_state::command::{DeleteFormation, Extension, SendDeletions, UpdateFormation};
 use peat_gateway_state::ids::{AppId, PublicKey};
+use peat_gateway_state::internal::SAFE_DEFAULTS_FROM;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{EnrollmentSettings, Formation, FormationStatus, MeshAccess};
 use peat_gateway_state::{Command, Outcome, ReadError, Reader, query};
@@ -254,9 +255,43 @@ impl Formations {
         app: &str,
         expected_revision: Option<u64>,
     ) -> Result<Reply<()>, Error> {
+        self.propose_deletion(call, org, app, expected_revision, None).await
+    }
+
+    /// Deletes a formation, and sends the sinks a deletion for each document instead of the events that they are owed.
+    ///
+    /// # Errors
+    /// As for [`Formations::delete`].
+    pub async fn delete_everywhere(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        expected_revision: Option<u64>,
+    ) -> Result<Reply<()>, Error> {
+        if self.store.cluster_version() >= SAFE_DEFAULTS_FROM {
+            return self.propose_deletion(call, org, app, expected_revision, Some(true)).await;
+        }
+        self.delete(call, org, app, expected_revision).await?;
+        // The key is for the deletion, of which this would otherwise look like a retry.
+        self.send_deletions(&Call { idempotency: None, ..call.clone() }, org, app).await
+    }
+
+    async fn propose_deletion(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        expected_revision: Option<u64>,
+        sends_deletions: Option<bool>,
+    ) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::DeleteFormation, Resource::Formation(org, app))?;
-        let command =
-            DeleteFormation { org_id: org_id(org)?, app_id: app_id(app)?, expected_revision };
+        let command = DeleteFormation {
+            org_id: org_id(org)?,
+            app_id: app_id(app)?,
+            expected_revision,
+            sends_deletions,
+        };
         let reply = self.store.propose(call, Command::DeleteFormation(command)).await?;
         Ok(reply.map(|_| ()))
     }

@@ -193,7 +193,8 @@ impl Follower {
 
 fn tail(snapshot: &Snapshot, org: &OrgId, after: u64, limit: usize) -> Result<Tail, Error> {
     let bounds = query::journal_bounds(snapshot.reader(), org)?;
-    let events = query::journal_events(snapshot.reader(), org, after, limit, PAGE_BYTES_MAX)?;
+    let mut events = query::journal_events(snapshot.reader(), org, after, limit, PAGE_BYTES_MAX)?;
+    query::hide_deleted_content(snapshot.reader(), org, &mut events)?;
     let events = events.into_iter().map(|event| to_event(org, event)).collect::<Result<_, _>>()?;
     Ok(Tail { events, head: bounds.last, trimmed: bounds.trimmed })
 }

@@ -1,7 +1,10 @@
 //! Lists, redrives and discards dead letters, which are events that a sink's destination rejected.
 
+use peat_gateway_state::Reader;
 use peat_gateway_state::command::{DiscardDeadLetters, RedriveDeadLetters};
+use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::internal::AuditTarget;
+use peat_gateway_state::internal::without_response;
 use peat_gateway_state::record::{AuditAction, DeadLetter, DeadLetterSelector, DeadLetterState};
 use peat_gateway_state::{Command, Outcome, query};
 
@@ -62,6 +65,7 @@ impl DeadLetters {
         for letter in &mut letters {
             responses.filter(&mut letter.answer);
             letter.answer_headers.take_if(|_| !responses.are_visible);
+            hide_response_if_deleted(snapshot.reader(), &org, letter)?;
         }
         letters.retain(|letter| choice.matches(letter));
         Ok(Reply { value: Page::cut(letters, limit), index: snapshot.index() })
@@ -87,9 +91,11 @@ impl DeadLetters {
         existing_sink(&snapshot, &org, &sink)?;
         let letter = query::dead_letter(snapshot.reader(), &org, &sink, sequence)?;
         let event = query::dead_letter_event(snapshot.reader(), &org, &sink, sequence)?;
-        let Some((letter, event)) = letter.zip(event) else {
+        let Some((mut letter, mut event)) = letter.zip(event) else {
             return Err(Error::not_found("dead letter", &sequence.to_string()));
         };
+        hide_response_if_deleted(snapshot.reader(), &org, &mut letter)?;
+        query::hide_deleted_content(snapshot.reader(), &org, std::slice::from_mut(&mut event))?;
         let document = format!("{}/{}", letter.app_id, letter.document);
         let target = AuditTarget::with_note(&format!("sink/{org}/{sink}/{sequence}"), document);
         self.access_log.record(
@@ -167,4 +173,17 @@ fn counted(reply: Reply<Outcome>) -> Result<Reply<u64>, Error> {
         Outcome::Letters(value) => Ok(Reply { value, index: reply.index }),
         other => Err(unexpected(&other)),
     }
+}
+
+/// A destination's response may quote the document.
+fn hide_response_if_deleted(
+    reader: &dyn Reader,
+    org: &OrgId,
+    letter: &mut DeadLetter,
+) -> Result<(), Error> {
+    if query::is_content_deleted(reader, org, &letter.app_id, letter.sequence)? {
+        letter.answer = without_response(&letter.answer).to_owned();
+        letter.answer_headers = None;
+    }
+    Ok(())
 }

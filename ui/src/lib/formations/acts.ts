@@ -261,9 +261,8 @@ export function deleteFormation(formation: Formation): Act {
         }),
     },
     async run(form) {
-      await send('delete', ROUTE, formation, { revision, reason: form.text('reason') });
-      if (form.flag('send_deletions'))
-        await send('post', '/orgs/{org_id}/formations/{app_id}/deletions', formation);
+      const query = { send_deletions: form.flag('send_deletions') || undefined };
+      await send('delete', ROUTE, formation, { revision, query, reason: form.text('reason') });
       return { message: `Deleted ${app_id}.`, address: to`/orgs/${org_id}` };
     },
   };

@@ -147,6 +147,9 @@ fn given(command: &Command) -> Vec<AuditDetail> {
             });
             c.subject.map(key).into_iter().chain([reason(&c.reason)]).chain(token).collect()
         }
+        Command::DeleteFormation(c) if c.sends_deletions == Some(true) => {
+            vec![AuditDetail::new("sends_deletions", "true")]
+        }
         Command::DenyEnrollment(c) => vec![key(c.subject), reason(&c.reason)],
         Command::DiscardLetters(c) => vec![reason(&c.reason)],
         Command::StartJob(StartJob::Verify(_)) => vec![AuditDetail::new("started", "verify")],

@@ -89,6 +89,8 @@ kinds! {
         Organization, Never, Unbounded, Own;
     ERASURES as "erasures" in Cluster [Is("erasures"), Org]:
         Organization, Immediate, PerOrganization, Own;
+    DELETED_CONTENT as "deleted_content" in Cluster [Is("deleted_content"), Org]:
+        Organization, Immediate, PerOrganization, Own;
     VERSION_LIMIT as "version_limit" in Cluster [Is("version_limit"), Org]:
         Organization, Immediate, PerOrganization, Own;
     RESTORED_HEAD as "restored_head" in Cluster [Is("restored_head"), Org]:

@@ -110,6 +110,7 @@ fn of_organization(all: &mut Samples, org: &OrgId, id: &str) {
     all.own(&[Journal], &keys::journal(org, 1));
     all.own(&[IngressQueue, IngressLetter], &keys::ingress_command(org, 1));
     all.shared("erasures", Cluster, OwnedRow::Erasures.key(Some(org)));
+    all.shared("deleted_content", Cluster, OwnedRow::DeletedContent.key(Some(org)));
     all.shared("restored_head", Cluster, OwnedRow::RestoredHead.key(Some(org)));
     all.shared("move", Cluster, OwnedRow::Relocation.key(Some(org)));
     all.shared("successors", Cluster, OwnedRow::Successors.key(Some(org)));

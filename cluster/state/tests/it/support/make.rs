@@ -133,6 +133,7 @@ pub(crate) fn delete_formation(org_id: &str, app_id: &str) -> Command {
         org_id: org(org_id),
         app_id: app(app_id),
         expected_revision: None,
+        sends_deletions: None,
     })
 }
 
