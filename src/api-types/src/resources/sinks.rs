@@ -121,11 +121,11 @@ impl From<OrderView> for DeliveryOrder {
 #[serde(rename_all = "snake_case")]
 pub enum Start {
     /// Starts with the first event after the sink is created.
-    #[default]
     Now,
     /// Starts with the oldest event that is still in the journal.
     Earliest,
     /// Starts with one `snapshot` event for each document's current state, followed by new changes.
+    #[default]
     Snapshot,
 }
 
@@ -261,6 +261,9 @@ pub struct SinkView {
     /// The signing secret that the gateway generated. Returned only when the sink is created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signing_secret: Option<String>,
+    /// The number of existing documents that the sink starts with. Returned only when it is created with snapshots.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub initial_documents: Option<u64>,
 }
 
 redacted_debug!(SinkView {

@@ -41,7 +41,8 @@ pub struct SinkSpec<Secrets = Credentials> {
     /// Selects the events that the sink receives.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub filter: Option<Filter>,
-    /// The position at which a new sink starts. It is not stored. Default: `now`.
+    /// The position at which a new sink starts. It is not stored. Default: `snapshot`, or `now` if the filter
+    /// excludes snapshots.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start: Option<Start>,
     /// Whether an event that the sink rejected blocks later events of the same document. Default: `strict`.
@@ -183,6 +184,9 @@ pub struct SinkResource {
     /// The signing secret that the gateway generated. Returned only when the sink is created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signing_secret: Option<SecretText>,
+    /// The number of existing documents that the sink starts with. Returned only when it is created with snapshots.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub initial_documents: Option<u64>,
 }
 
 impl SinkResource {
@@ -199,6 +203,7 @@ impl SinkResource {
             changed_at: sink.changed.as_ref().map(|changed| changed.at),
             changed_by: sink.changed.map(|changed| changed.by),
             signing_secret: None,
+            initial_documents: None,
         }
     }
 }

@@ -41,12 +41,14 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 fn respond(reply: Reply<WrittenSink>) -> ApiResponse<SinkResource> {
     let revision = reply.value.sink.revision;
     let shows_secret = reply.value.signing_secret.is_some();
-    let response = ApiResponse::of(reply, |WrittenSink { sink, signing_secret }| {
-        let mut view = sink_view(sink);
-        view.signing_secret = signing_secret;
-        view
-    })
-    .tagged(revision);
+    let response =
+        ApiResponse::of(reply, |WrittenSink { sink, signing_secret, initial_documents }| {
+            let mut view = sink_view(sink);
+            view.signing_secret = signing_secret;
+            view.initial_documents = initial_documents;
+            view
+        })
+        .tagged(revision);
     if shows_secret { response.secret() } else { response }
 }
 

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::caller::{lockout, missing_permissions};
 use super::files::Desired;
 use super::live::Live;
-use super::normalize::{complete_quotas, delivers_before_pause};
+use super::normalize::complete_quotas;
 use super::plan::{Action, Change, Plan, differences, holds_root_of_trust};
 use super::resource::{Key, Kind, Resource, Scope, Spec, flatten};
 use super::stored_defaults::keep_transport;
@@ -118,21 +118,15 @@ pub(super) async fn prepare(
 /// Returns the reasons why a change is impossible or needs a flag that wasn't given.
 fn guards(session: &SessionView, change: &Change<'_>, confirmed: Confirmations) -> Vec<String> {
     let mut problems: Vec<String> = change.conflict.iter().cloned().collect();
-    match (change.action, &change.resource().spec) {
-        (Action::Delete(stored), _)
-            if holds_root_of_trust(stored.resource.kind()) && !confirmed.delete_roots_of_trust =>
-        {
-            problems.push(
-                "deleting it permanently destroys a root of trust; add it to the files, or confirm with \
-                 --delete-roots-of-trust"
-                    .to_owned(),
-            );
-        }
-        (Action::Create(_), Spec::Sink(sink)) if delivers_before_pause(sink) => problems.push(
-            "a new sink would deliver existing events before it is paused; remove `start` or `enabled`"
+    if let Action::Delete(stored) = change.action
+        && holds_root_of_trust(stored.resource.kind())
+        && !confirmed.delete_roots_of_trust
+    {
+        problems.push(
+            "deleting it permanently destroys a root of trust; add it to the files, or confirm with \
+             --delete-roots-of-trust"
                 .to_owned(),
-        ),
-        _ => {}
+        );
     }
     if change.deletes_history() && !confirmed.delete_history {
         problems.push(

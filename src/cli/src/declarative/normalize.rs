@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 
 use peat_gateway_api_types::{
     Access, FormationSpec, QuotasPatch, RuleBody, RuleCondition, RuleEffect, SinkType, Spec as _,
-    SpecUsage, Start, SubjectKind, UsedFor,
+    SpecUsage, SubjectKind, UsedFor,
 };
 use peat_gateway_state::ids::{
     AppId, DISPLAY_NAME_BYTES_MAX, DOCUMENT_KEY_BYTES_MAX, OrgId, ScopedId,
@@ -221,11 +221,6 @@ fn secrets(resource: &Resource) -> Result<(), String> {
         return Err(format!("{field} can't be removed; delete the entry, and apply with --prune"));
     }
     Ok(())
-}
-
-/// Returns whether a new sink would deliver existing events in the moment before it is paused.
-pub(super) fn delivers_before_pause(sink: &Sink) -> bool {
-    sink.enabled == Some(false) && sink.start.is_some_and(|start| start != Start::Now)
 }
 
 /// The gateway would move such a secret to the credentials, so the URL would never compare equal, and the plan would

@@ -6,8 +6,8 @@ use std::time::Duration;
 use peat_gateway_api_types::internal::REMOVE_CLIENT_SECRET;
 use peat_gateway_api_types::{
     self as api, ActApprovalBody, ApprovalAct, BindingBody, Credentials, FormationSpec,
-    NewOrganization, OrganizationPatch, ProviderBody, SinkSpec, Spec as _, SpecUsage, Status,
-    TwoPersonRule,
+    NewOrganization, OrganizationPatch, ProviderBody, SeekBody, SeekPosition, SinkSpec, Spec as _,
+    SpecUsage, Start, Status, TwoPersonRule,
 };
 use peat_gateway_client::requests::{self, specs};
 use peat_gateway_client::{Client, Error, Request};
@@ -278,12 +278,21 @@ impl Writer<'_> {
 
     async fn sink(&self, sink: &Sink, secrets: &SecretValues) -> Result<(), Error> {
         let Some(stored) = self.change.stored() else {
-            let request = specs::create_sink(self.org, &sink_body(self.change, sink, secrets));
-            let id = self.client.call(request).await?.sink_id;
-            return if sink.enabled == Some(true) {
-                Ok(())
-            } else {
-                self.send(requests::pause_sink(self.org, id)).await
+            let mut body = sink_body(self.change, sink, secrets);
+            if sink.enabled == Some(true) {
+                return self.send(specs::create_sink(self.org, &body)).await;
+            }
+            // A new sink runs, so it gets its start only once it is paused.
+            let to = match body.start.replace(Start::Now).unwrap_or_default() {
+                Start::Now => None,
+                Start::Earliest => Some(SeekPosition::Beginning),
+                Start::Snapshot => Some(SeekPosition::Snapshot),
+            };
+            let id = self.client.call(specs::create_sink(self.org, &body)).await?.sink_id;
+            self.send(requests::pause_sink(self.org, &id)).await?;
+            return match to {
+                Some(to) => self.send(specs::seek_sink(self.org, id, &SeekBody { to })).await,
+                None => Ok(()),
             };
         };
         let mut patch = sink_patch(self.change, sink);

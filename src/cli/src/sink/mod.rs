@@ -85,12 +85,15 @@ enum Verb {
     Create {
         #[command(flatten)]
         destination: Box<Destination>,
-        /// Start from the oldest change in the journal instead of the next new one
-        #[arg(long)]
-        from_earliest: bool,
-        /// Start with a snapshot of every document, then deliver new changes
-        #[arg(long, conflicts_with = "from_earliest")]
+        /// Start with a snapshot of every document, then deliver new changes (the default)
+        #[arg(long, group = "start")]
         from_snapshot: bool,
+        /// Deliver only new changes
+        #[arg(long, group = "start")]
+        from_now: bool,
+        /// Start from the oldest change in the journal
+        #[arg(long, group = "start")]
+        from_earliest: bool,
         /// Send a test event first, and create the sink only if it is delivered
         #[arg(long)]
         test: bool,
@@ -295,22 +298,25 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let request = requests::delete_sink(org, target.sink).if_match(target.if_match);
             return dry_run.delete(&context, request).await;
         }
-        Verb::Create { destination, from_earliest, from_snapshot, test, warnings } => {
-            let start = match (from_snapshot, from_earliest) {
-                (true, _) => Start::Snapshot,
-                (_, true) => Start::Earliest,
-                _ => Start::Now,
-            };
+        Verb::Create { destination, from_snapshot, from_now, from_earliest, test, warnings } => {
+            let starts = [
+                (from_snapshot, Start::Snapshot),
+                (from_now, Start::Now),
+                (from_earliest, Start::Earliest),
+            ];
             let mut spec = destination.spec(None, &Process)?;
-            spec.start = Some(start);
+            spec.start = starts.into_iter().find(|(is_given, _)| *is_given).map(|(_, start)| start);
             if test {
                 delivery::test_new(&context, org, &spec).await?;
             }
             let request = |spec: &SinkSpec| specs::create_sink(org, spec);
-            return print(
-                &context,
-                redaction::send_confirmed(&context, spec, warnings, request).await?,
-            );
+            let created = redaction::send_confirmed(&context, spec, warnings, request).await?;
+            if let Some(count) = field!(SinkView: initial_documents).decode(&created).flatten() {
+                eprintln!(
+                    "note: the sink starts with the current documents ({count}); for new changes only, use --from-now"
+                );
+            }
+            return print(&context, created);
         }
         Verb::Get { sink } => {
             print(&context, context.client.send(specs::get_sink(org, &sink)).await?.into_json())?;

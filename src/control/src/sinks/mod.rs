@@ -27,10 +27,12 @@ use peat_gateway_api_types::{SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::SecretText;
 use peat_gateway_cdc::sinks::{NodeSettings, Settings};
 use peat_gateway_keys::Keyring;
-use peat_gateway_state::command::{CreateSink, DeleteSink, PEAT_NODE_FROM, SeekSink, SeekTarget};
+use peat_gateway_state::command::{
+    CreateSink, DELIVERY_FROM, DeleteSink, PEAT_NODE_FROM, SeekSink, SeekTarget,
+};
 use peat_gateway_state::ids::{NAME_BYTES_MAX, OrgId, SinkId};
-use peat_gateway_state::record::{Payload, Redaction, Sink};
-use peat_gateway_state::{Command, Outcome, query};
+use peat_gateway_state::record::{EventKind, Payload, Redaction, Sink, SinkFilter, SinkStart};
+use peat_gateway_state::{Command, Outcome, Reader, query};
 
 use crate::access::{Operation, Resource, authorize};
 use crate::audit::accesses::AccessLog;
@@ -61,6 +63,8 @@ pub struct WrittenSink {
     pub sink: Sink,
     /// The secret that a webhook receiver uses to verify signatures.
     pub signing_secret: Option<SecretText>,
+    /// The number of documents that a new sink starts with, if it starts with snapshots.
+    pub initial_documents: Option<u64>,
 }
 
 /// Manages and tests sinks, and reports their progress.
@@ -106,13 +110,48 @@ impl Sinks {
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let sink_id = SinkId::from_trusted(ulid::Ulid::generate().to_string());
         let (command, generated) = self.creation(call, &org_id(org)?, &sink_id, new).await?;
+        let has_snapshots =
+            matches!(&command, Command::CreateSink(new) if new.start == SinkStart::Snapshot);
         let Reply { value: sink, index } = sink(self.store.propose(call, command).await?)?;
+        // The sink exists, so a failure to count must not fail the request.
+        let initial_documents =
+            if has_snapshots { self.count_documents(&sink, index).await.ok() } else { None };
         let signing_secret = match generated {
             // This is a retry, so the sink and its secret come from the first attempt.
             Some(_) if sink.sink_id != sink_id => self.initial_secret(&sink, index).await?,
             generated => generated,
         };
-        Ok(Reply { value: WrittenSink { sink, signing_secret }, index })
+        Ok(Reply { value: WrittenSink { sink, signing_secret, initial_documents }, index })
+    }
+
+    /// Counts the live documents of which a sink's filter passes a snapshot.
+    async fn count_documents(&self, sink: &Sink, index: u64) -> Result<u64, Error> {
+        let Sink { org_id: org, filter, .. } = sink.clone();
+        let count = move |reader: &dyn Reader| {
+            let mut count = 0;
+            for formation in query::formations(reader, &org, None, usize::MAX)? {
+                let app = &formation.app_id;
+                query::scan_documents(reader, (&org, app), "", None, &mut |key, head| {
+                    count +=
+                        u64::from(!head.deleted && filter.matches(app, &key, EventKind::Snapshot));
+                    filter.has_formation(app)
+                })?;
+            }
+            Ok(count)
+        };
+        Ok(self.store.read_since(index).await?.read_long(count).await?.value)
+    }
+
+    /// Returns where a sink starts unless the request says so. Without the current documents, its consumer would get
+    /// patches to documents that it never had.
+    fn default_start(&self, filter: &SinkFilter) -> SinkStart {
+        let has_snapshots =
+            filter.kinds.as_ref().is_none_or(|kinds| kinds.contains(&EventKind::Snapshot));
+        if has_snapshots && self.store.cluster_version() >= DELIVERY_FROM {
+            SinkStart::Snapshot
+        } else {
+            SinkStart::Now
+        }
     }
 
     /// Returns the command that creates a sink, and the signing secret if one was generated.
@@ -132,12 +171,13 @@ impl Sinks {
             None => None,
         };
         let spec = new.spec;
+        let filter = new.filter.unwrap_or_default();
         let command = Command::CreateSink(CreateSink {
             org_id: org_id.clone(),
             sink_id: sink_id.clone(),
             sink_type: settings.stored(),
-            filter: new.filter.unwrap_or_default(),
-            start: spec.start.unwrap_or_default().into(),
+            start: spec.start.map_or_else(|| self.default_start(&filter), Into::into),
+            filter,
             credentials: sealed,
             order: spec.order.map(Into::into),
             attempts_max: spec.attempts_max,

@@ -131,7 +131,10 @@ impl Sinks {
             }
             error
         })?)?;
-        Ok(Reply { value: WrittenSink { sink, signing_secret: generated }, index })
+        Ok(Reply {
+            value: WrittenSink { sink, signing_secret: generated, initial_documents: None },
+            index,
+        })
     }
 
     /// Combines the type and the options of an update with the `stored` ones. Returns `None` if it has neither.

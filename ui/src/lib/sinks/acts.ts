@@ -37,8 +37,8 @@ const START: FieldSpec = {
   name: 'start',
   label: 'Start from',
   choices: [
-    ['now', 'new changes only'],
     ['snapshot', 'a snapshot of every document, then changes'],
+    ['now', 'new changes only'],
     ['earliest', 'the oldest event in the journal'],
   ],
 };
@@ -194,7 +194,7 @@ export function createSink({ org_id }: InOrganization, values: Values = {}): Act
 
 /** Like `createSink`, with defaults that need no other server. */
 export function createFirstSink(organization: InOrganization): Act {
-  return createSink(organization, { kind: 'File', 'File/name': 'events', start: 'earliest' });
+  return createSink(organization, { kind: 'File', 'File/name': 'events' });
 }
 
 export function changeSink(sink: Sink): Act {
