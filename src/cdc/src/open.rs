@@ -141,6 +141,7 @@ async fn open<J: Journal>(
         payload: sink.payload.unwrap_or_default(),
         checkpoint: cursor.checkpoint.clone(),
         lineage,
+        members: journal.members(),
     };
     Ok(Opened { destination: settings.open(&context)?, renderer })
 }

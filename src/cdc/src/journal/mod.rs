@@ -31,6 +31,8 @@ use zeroize::Zeroizing;
 
 pub(crate) use self::replicated::{ReplicatedJournal, decrypt_credentials};
 
+use crate::sinks::Members;
+
 /// Maximum number of events per journal read. The next read continues after them.
 pub(crate) const READ_EVENTS_MAX: usize = 1000;
 /// Maximum bytes of events per journal read. A single larger event is still returned.
@@ -126,6 +128,11 @@ pub(crate) trait Journal: Send + Sync + 'static {
 
     /// Returns an organization's sinks, each with the sequence after which it needs the journal.
     fn sink_positions(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError>;
+
+    /// Returns a function that lists the cluster's members, if the journal has a cluster.
+    fn members(&self) -> Option<Arc<dyn Fn() -> Members + Send + Sync>> {
+        None
+    }
 
     /// Whether a voter's disk is so short of space that writes will soon be rejected.
     fn needs_space(&self) -> bool {

@@ -27,6 +27,7 @@ use super::{
     CredentialsError, Journal, JournalExtent, READ_BYTES_MAX, READ_EVENTS_MAX, UnjournaledEvents,
     WorkError, is_nearly_full,
 };
+use crate::sinks::Members;
 
 /// Decrypts a sink's credentials, if it has any. Works on any node.
 pub(crate) async fn decrypt_credentials(
@@ -147,6 +148,15 @@ impl Journal for ReplicatedJournal {
             Ok((sink, cursor.needs_journal_after()))
         };
         sinks.into_iter().map(position).collect()
+    }
+
+    fn members(&self) -> Option<Arc<dyn Fn() -> Members + Send + Sync>> {
+        let handle = self.work.handle.clone();
+        Some(Arc::new(move || Members {
+            cluster_id: handle.cluster_id().unwrap_or_default(),
+            own: handle.node_id(),
+            all: handle.named_members().into_iter().map(|(id, _)| id).collect(),
+        }))
     }
 
     fn needs_space(&self) -> bool {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use peat_gateway_config::Secret;
 use peat_gateway_net::guard::Policy;
 use peat_gateway_state::ReadError;
-use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, OrgId};
+use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, NodeId, OrgId};
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::Payload;
 
@@ -83,6 +83,18 @@ pub struct OpenContext<'o> {
     /// organization is recreated. `None` if the destination can't be repaired, as outside delivery or before cluster
     /// version 8. Such a destination must never report a loss.
     pub lineage: Option<String>,
+    /// Returns the cluster's current members. `None` outside delivery.
+    pub members: Option<Arc<dyn Fn() -> Members + Send + Sync>>,
+}
+
+/// A cluster's nodes, as its leader sees them.
+pub struct Members {
+    /// The cluster's ID.
+    pub cluster_id: [u8; 16],
+    /// The leader.
+    pub own: NodeId,
+    /// All members, including the leader.
+    pub all: Vec<NodeId>,
 }
 
 /// Returns a document's current state as a snapshot or tombstone, or `None` if its formation was deleted.
@@ -109,6 +121,7 @@ impl<'o> OpenContext<'o> {
             payload: Payload::Patches,
             checkpoint: None,
             lineage: None,
+            members: None,
         }
     }
 }

@@ -59,7 +59,7 @@ pub use destination::{
 };
 pub(crate) use destination::{Loss, RESPONSE_TIMEOUT};
 pub use invalid::Invalid;
-pub use kind::{Documents, Kind, NodeSettings, Open, OpenContext, Server};
+pub use kind::{Documents, Kind, Members, NodeSettings, Open, OpenContext, Server};
 #[cfg(feature = "nats")]
 pub use nats::NatsConnection;
 #[cfg(feature = "postgres")]

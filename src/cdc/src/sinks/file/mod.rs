@@ -17,6 +17,7 @@ pub(super) mod authors;
 mod bucket;
 mod config;
 mod directory;
+mod disks;
 mod folder;
 mod folders;
 mod partitions;
@@ -87,7 +88,7 @@ pub(super) fn open(
     let author = authors::of_writer(&context.writer);
     if file.partitioned {
         let store = directory::Directory { path: directory, author };
-        return Ok(Arc::new(Partitions::new(store, sink, options)));
+        return Ok(disks::tracked(Arc::new(Partitions::new(store, sink, options)), context));
     }
     // A file expires as a whole, so one that is written indefinitely would never expire.
     let age_ms = [sink.rotate_ms, file.retention_ms.map(|ms| ms / FILES_PER_RETENTION)]
@@ -96,7 +97,7 @@ pub(super) fn open(
         .min();
     let writer = Writer::new(directory, context.epoch, author)
         .with_rotation(sink.rotate_bytes, age_ms.map(Duration::from_millis));
-    Ok(Arc::new(FileDestination::new(writer)))
+    Ok(disks::tracked(Arc::new(FileDestination::new(writer)), context))
 }
 
 /// Returns `<org>/<name>`.
