@@ -1,6 +1,7 @@
 //! Builds a sink's destination and renderer from its stored settings and credentials.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use peat_gateway_api_types::SinkOptions;
@@ -16,9 +17,11 @@ use super::decoder::Decoder;
 use super::erasures::due_erasures;
 use super::journal::{BlockingReadError, CredentialsError, Journal, WorkError, read_blocking};
 use super::render::Renderer;
+use super::sinks::SinkType;
 use super::sinks::credentials::{DecodeError, SinkCredentials};
 use super::sinks::{Destination, Invalid, NodeSettings, OpenContext, Settings};
 use super::{coverage, snapshot};
+use peat_gateway_state::Reader;
 
 /// Everything that is needed to send a sink its events.
 pub(crate) struct Opened {
@@ -117,6 +120,12 @@ async fn open<J: Journal>(
     if settings.http_server().is_some() {
         settings.keep_route(journal.view().as_ref(), sink)?;
     }
+    let restored_backlog = match settings.sink_type {
+        SinkType::Kafka(_) if lineage.is_some() => {
+            restored_backlog(journal.view().as_ref(), sink, cursor)?
+        }
+        _ => None,
+    };
     let renderer = Arc::new(renderer);
     let reader = Arc::clone(journal);
     let preparer = Arc::clone(&renderer);
@@ -141,9 +150,23 @@ async fn open<J: Journal>(
         payload: sink.payload.unwrap_or_default(),
         checkpoint: cursor.checkpoint.clone(),
         lineage,
+        restored_backlog,
         members: journal.members(),
     };
     Ok(Opened { destination: settings.open(&context)?, renderer })
+}
+
+/// Returns the events that a sink had not delivered at the backup, and still has not.
+fn restored_backlog(
+    view: &dyn Reader,
+    sink: &Sink,
+    cursor: &Cursor,
+) -> Result<Option<RangeInclusive<u64>>, ReadError> {
+    let is_restored =
+        query::origin(view)?.is_some_and(|origin| sink.created_at < origin.restored_at);
+    let head = query::restored_head(view, &sink.org_id)?;
+    let head = head.filter(|head| is_restored && cursor.acknowledged < *head);
+    Ok(head.map(|head| cursor.acknowledged + 1..=head))
 }
 
 async fn decoder<J: Journal>(journal: &J, sink: &Sink) -> Result<Decoder, OpenError> {

@@ -163,14 +163,14 @@ pub(crate) struct Loss {
     pub(crate) from: RepairFrom,
     /// The [`Destination::checkpoint`] for what the destination still has, if anything.
     pub(crate) checkpoint: Option<String>,
-    /// Whether someone may have deleted the data on purpose, so that only an operator can decide on the repair.
-    pub(crate) may_be_cleanup: bool,
+    /// Whether only an operator can decide on the repair, for example because someone may have deleted the data on purpose.
+    pub(crate) needs_decision: bool,
 }
 
 impl Loss {
     /// Describes a loss that can't be mistaken for cleanup.
     pub(crate) fn new(from: RepairFrom, checkpoint: Option<String>) -> Self {
-        Self { from, checkpoint, may_be_cleanup: false }
+        Self { from, checkpoint, needs_decision: false }
     }
 }
 

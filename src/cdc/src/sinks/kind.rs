@@ -2,6 +2,7 @@
 //! explicitly.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -83,6 +84,8 @@ pub struct OpenContext<'o> {
     /// organization is recreated. `None` if the destination can't be repaired, as outside delivery or before cluster
     /// version 8. Such a destination must never report a loss.
     pub lineage: Option<String>,
+    /// The sequences of the events that the backup of a restored cluster had not delivered, if any remain.
+    pub restored_backlog: Option<RangeInclusive<u64>>,
     /// Returns the cluster's current members. `None` outside delivery.
     pub members: Option<Arc<dyn Fn() -> Members + Send + Sync>>,
 }
@@ -121,6 +124,7 @@ impl<'o> OpenContext<'o> {
             payload: Payload::Patches,
             checkpoint: None,
             lineage: None,
+            restored_backlog: None,
             members: None,
         }
     }

@@ -104,14 +104,14 @@ impl<J: Journal> Worker<J> {
     /// Has the cluster rewind the sink, if its destination has lost data. If that fails, the next worker finds the
     /// loss again, because the checkpoint is unchanged.
     pub(super) async fn request_repair(&mut self) {
-        let Some((reason, Loss { from, checkpoint, may_be_cleanup })) = self.checks.loss.take()
+        let Some((reason, Loss { from, checkpoint, needs_decision })) = self.checks.loss.take()
         else {
             return;
         };
         let org = &self.sink.org_id;
         let sink = &self.sink.sink_id;
         if SinkOptions::of(&self.sink.sink_type).confirm_repairs
-            || (may_be_cleanup && self.journal.version() >= COVERAGE_FROM)
+            || (needs_decision && self.journal.version() >= COVERAGE_FROM)
         {
             return self
                 .await_confirmation(PendingRepair::new(

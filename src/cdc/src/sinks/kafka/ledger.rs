@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::ops::RangeInclusive;
 
 use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::command::RepairFrom;
@@ -75,11 +76,6 @@ impl Ledger {
         let marks = BTreeMap::new();
         let mut ledger = Self { template, lineage, cluster: None, marks, through: 0, lost: None };
         let Some(stored) = stored.filter(|stored| !stored.marks.is_empty()) else { return ledger };
-        if stored.lineage != ledger.lineage {
-            let reason =
-                "the gateway was restored, so Kafka may hold events that the gateway no longer has";
-            ledger.record_loss(reason, RepairFrom::Snapshot);
-        }
         ledger.cluster = stored.cluster;
         ledger.through = stored.through.unwrap_or(0);
         for (variant, marks) in stored.marks {
@@ -89,6 +85,24 @@ impl Ledger {
             }
         }
         ledger
+    }
+
+    /// Stops delivery if a restored cluster would send events that its predecessor has probably sent and superseded.
+    /// Once an operator has decided, or the sink has delivered, the checkpoint has this lineage.
+    pub(super) fn hold_backlog(&mut self, backlog: &RangeInclusive<u64>, checkpoint: Option<&str>) {
+        let stored = checkpoint.and_then(|text| serde_json::from_str::<Checkpoint>(text).ok());
+        if stored.is_some_and(|stored| stored.lineage == self.lineage) {
+            return;
+        }
+        let first = backlog.start();
+        let last = backlog.end();
+        let reason = format!(
+            "the backup had not delivered events {first} to {last}, which may overwrite newer records in Kafka; either \
+             command sends them, and `sink seek --sequence {}` skips them",
+            last + 1
+        );
+        let loss = Loss::new(RepairFrom::After(first - 1), Some(json(&self.without_marks())));
+        self.lost = Some(Failure::lost(&reason, Loss { needs_decision: true, ..loss }));
     }
 
     /// Fails if a loss was found.
@@ -221,15 +235,27 @@ mod tests {
     }
 
     #[test]
-    fn another_cluster_or_lineage_is_a_loss_that_one_repair_resolves() {
+    fn another_cluster_is_a_loss_that_one_repair_resolves() {
         let mut moved = filled(1, 1);
-        let restored = open("t.{app_id}", "second", moved.checkpoint().as_deref());
         moved.record_cluster("two");
-        for (ledger, lineage) in [(moved, "first"), (restored, "second")] {
-            let loss = ledger.check().unwrap_err().loss.unwrap();
-            let mut repaired = open("t.{app_id}", lineage, loss.checkpoint.as_deref());
-            repaired.record_cluster("two");
-            assert!(repaired.check().is_ok());
+        let loss = moved.check().unwrap_err().loss.unwrap();
+        let mut repaired = open("t.{app_id}", "first", loss.checkpoint.as_deref());
+        repaired.record_cluster("two");
+        assert!(repaired.check().is_ok());
+    }
+
+    #[test]
+    fn a_restore_sends_nothing_old_until_an_operator_has_decided() {
+        for checkpoint in [filled(1, 1).checkpoint(), None] {
+            let mut restored = open("t.{app_id}", "second", checkpoint.as_deref());
+            assert!(restored.check().is_ok());
+            restored.hold_backlog(&(5..=7), checkpoint.as_deref());
+            let loss = restored.check().unwrap_err().loss.unwrap();
+            assert!(loss.needs_decision);
+
+            let mut decided = open("t.{app_id}", "second", loss.checkpoint.as_deref());
+            decided.hold_backlog(&(5..=7), loss.checkpoint.as_deref());
+            assert!(decided.check().is_ok());
         }
     }
 }

@@ -55,7 +55,15 @@ impl Monitor {
         context: &OpenContext<'_>,
         sink: Option<&str>,
     ) -> Self {
-        let open = |lineage| Ledger::open(template.clone(), lineage, context.checkpoint.as_deref());
+        let checkpoint = context.checkpoint.as_deref();
+        let open = |lineage| {
+            let mut ledger = Ledger::open(template.clone(), lineage, checkpoint);
+            context
+                .restored_backlog
+                .iter()
+                .for_each(|backlog| ledger.hold_backlog(backlog, checkpoint));
+            ledger
+        };
         Self {
             inspector: Inspector::new(connection),
             ledger: context.lineage.as_deref().map(open).map(Mutex::new),

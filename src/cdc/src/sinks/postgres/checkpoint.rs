@@ -93,7 +93,7 @@ pub(super) struct Incomplete {
     /// The sequence up to which `events` has lost nothing; `None` if it has lost nothing at all.
     pub(super) events_through: Option<i64>,
     /// Whether a `DELETE` of some rows explains what is missing.
-    pub(super) may_be_cleanup: bool,
+    pub(super) needs_decision: bool,
 }
 
 /// A row of `documents` and a sequence that it has reached.
@@ -227,7 +227,7 @@ impl Witnesses {
         let probe = self.probe(sql, org).await?;
         let is_same_table = self.event.as_ref().is_some_and(|event| event.table == probe.table);
         let events_through = self.check_events(sql, org, &probe).await?;
-        let may_be_cleanup = is_same_table && events_through.is_some();
+        let needs_decision = is_same_table && events_through.is_some();
         let (file, rows) = probe.documents;
         let (known_file, known_rows) = self.documents;
         let is_emptied = rows == 0 || rows * 2 < known_rows;
@@ -239,9 +239,9 @@ impl Witnesses {
             };
             if found.is_some() || is_replaced || (is_emptied && is_live(&witness.app, &witness.key))
             {
-                let may_be_cleanup =
-                    may_be_cleanup || (found.is_none() && !is_replaced && rows > 0);
-                return Ok(Some(Incomplete { table: "documents", events_through, may_be_cleanup }));
+                let needs_decision =
+                    needs_decision || (found.is_none() && !is_replaced && rows > 0);
+                return Ok(Some(Incomplete { table: "documents", events_through, needs_decision }));
             }
             *slot = None;
         }
@@ -249,7 +249,7 @@ impl Witnesses {
             self.anchor = Self::any(sql, org).await?.anchor;
         }
         self.documents = probe.documents;
-        Ok(events_through.map(|_| Incomplete { table: "events", events_through, may_be_cleanup }))
+        Ok(events_through.map(|_| Incomplete { table: "events", events_through, needs_decision }))
     }
 
     /// If `events` has lost rows, returns the sequence up to which it hasn't.

@@ -178,7 +178,7 @@ impl Monitor {
                         sql.schema
                     );
                     let loss = Loss {
-                        may_be_cleanup: true,
+                        needs_decision: true,
                         ..Loss::new(RepairFrom::Origin, kept.encode())
                     };
                     return Err(self.state().loss.insert(Failure::lost(reason, loss)).clone());
@@ -291,10 +291,10 @@ impl Monitor {
             let probe = known.witnesses.probe(sql, org).await?;
             let through = known.witnesses.check_events(sql, org, &probe).await?;
             return Ok(Verdict::Lost(reason, RepairFrom::Origin, self.remainder(&known, through)));
-        } else if let Some(Incomplete { table, events_through, may_be_cleanup }) =
+        } else if let Some(Incomplete { table, events_through, needs_decision }) =
             known.witnesses.incomplete_table(sql, org, &|app, key| self.is_live(app, key)).await?
         {
-            let verdict = if may_be_cleanup { Verdict::Doubtful } else { Verdict::Incomplete };
+            let verdict = if needs_decision { Verdict::Doubtful } else { Verdict::Incomplete };
             return Ok(verdict(table, self.remainder(&known, events_through)));
         }
         let has_foreign_rows = takeover != 0;

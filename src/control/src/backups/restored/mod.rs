@@ -126,8 +126,8 @@ fn effect(sink: Sink) -> ReleaseEffect {
              `sink verify --repair` rolls them back."
         }
         "Kafka" => {
-            "Gets a snapshot of every document as of the backup, which supersedes newer records until devices \
-             send those documents. To prevent that, pause the sink until they have."
+            "Records that are newer than the backup are kept; only `sink verify --repair` rolls them back. If the \
+             backup has undelivered events, the sink waits for your decision."
         }
         _ => {
             "Nothing is removed. Delivery resumes from the backup's position, so consumers get later changes \
