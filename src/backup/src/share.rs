@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use peat_gateway_cluster::SpaceLevels;
 
-use super::OwnFiles;
+use super::names::OwnFiles;
 use super::retention::Retention;
 
 /// The snapshots together may take one of this many parts of the disk.

@@ -13,7 +13,6 @@ use peat_gateway_api_types::{
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
 use serde_json::Value;
-use serde_json::Value;
 
 use super::confirm::Confirm;
 use super::fields::columns;

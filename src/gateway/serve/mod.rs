@@ -25,6 +25,7 @@ mod other_clusters;
 mod peer_queries;
 mod process_metrics;
 mod reachability;
+mod recovery_log;
 mod reload;
 mod sink_access;
 mod stop;
@@ -222,7 +223,8 @@ where
     let flow_history = AbortOnDropHandle::new(tokio::spawn(flow_history));
     let reload = Reload::new(&config, &handle, &api_settings);
     background.spawn(reload.run(Duration::from_millis(config.gateway.reload_check_ms)));
-    let mut recovery_log = service.restore.open_recovery_log(config.backup.dir.clone());
+    let mut recovery_log =
+        service.restore.open_recovery_log(Some(recovery_log::destination(&config)));
     let recovery_problems = problems.clone();
     let backup_control = backups.control.clone();
     let stopping = http_shutdown.clone();

@@ -75,6 +75,7 @@ const REVOKED: &[Column] = columns! { OffboardingView:
     ("SESSIONS REVOKED", sessions),
     ("API TOKENS DELETED", api_tokens),
     ("APPROVALS DELETED", approvals),
+    ("ROLE BINDINGS REMOVED", role_bindings),
 };
 
 const ENDPOINT: &[Column] = columns! { ScimView:

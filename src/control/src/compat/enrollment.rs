@@ -36,7 +36,7 @@ delegate! {
         -> Result<Reply<Certificate>, Error> = certificates.register;
     renew_certificate(renewal: Renewal) -> Result<Reply<Certificate>, Error> = enrollment.renew;
     revoke_certificate(call: &Call, org: &str, app: &str, node: &str, revoking: RevocationRequest)
-        -> Result<Reply<(Option<Certificate>, u32)>, Error> = certificates.revoke;
+        -> Result<Reply<crate::enrollment::certificates::Revoked>, Error> = certificates.revoke;
     revocations(call: &Call, org: &str, app: &str, after: Option<&str>, limit: usize)
         -> Result<Reply<Page<Revocation>>, Error> = certificates.list_revocations;
     own_certificate(org: &str, app: &str, key: PublicKey)

@@ -356,7 +356,7 @@ async fn field_signed_certificate_is_registered_and_revoked_with_its_issuer() {
     assert_eq!(registered.grounds, AdmissionBasis::Delegate(public(1)));
     let eject = RevocationRequest { eject: true, ..RevocationRequest::default() };
     let ejected = service.certificates.revoke(&call, "acme", "alpha", "lead", eject).await;
-    assert_eq!(ejected.unwrap().value.1, 1);
+    assert_eq!(ejected.unwrap().value.others, 1);
     let revoked = service
         .certificates
         .list_revocations(&call, "acme", "alpha", None, 10)

@@ -22,7 +22,7 @@ export function offboard(scope: Scope): Act {
     dialog: {
       title: 'Offboard a user',
       submit: 'Offboard',
-      text: 'This revokes the user’s sessions and deletes their API tokens and approvals. To prevent a new sign-in, also disable the user at the identity provider.',
+      text: 'This ends the user’s sessions, API tokens, enrollment tokens, approvals and own role bindings. To prevent a new sign-in, also disable the user at the identity provider.',
       fields: () => [
         {
           name: 'name',
@@ -31,30 +31,20 @@ export function offboard(scope: Scope): Act {
           required: true,
         },
         providerField(scope.org_id ?? undefined),
-        { name: 'revokes', label: 'Also revoke the enrollment tokens that the user created', kind: 'check' },
         REASON,
       ],
       warnings: async (form) =>
-        (await tokensOf(form)).map(
-          ({ label, app_id }) =>
-            `The enrollment token “${label}” of ${app_id} ${form.flag('revokes') ? 'will be revoked' : 'will still admit devices'}.`,
-        ),
+        (await tokensOf(form)).map(({ label, app_id }) => `The enrollment token “${label}” of ${app_id} will be revoked.`),
       command: (form) =>
-        commandLine('offboard', [form.text('name')], {
-          provider: form.text('provider'),
-          'revoke-enrollment-tokens': form.flag('revokes'),
-          ...reasonOption(form),
-        }),
+        commandLine('offboard', [form.text('name')], { provider: form.text('provider'), ...reasonOption(form) }),
     },
     async run(form) {
       const body = personOf(form);
-      const tokens = form.flag('revokes') ? await tokensOf(form) : [];
       const options = { body, reason: form.text('reason') };
-      const { sessions, api_tokens, approvals } = await send('post', '/access/offboardings', {}, options);
-      for (const { org_id, token_id } of tokens)
-        await send('post', '/orgs/{org_id}/tokens/{token_id}/revoke', { org_id, token_id });
+      const { sessions, api_tokens, approvals, role_bindings } = await send('post', '/access/offboardings', {}, options);
+      const pending = role_bindings == null ? ' Their enrollment tokens and role bindings remain, because the cluster’s upgrade isn’t finished. Revoke them yourself.' : '';
       return {
-        message: `Offboarded ${body.name}. Sessions: ${sessions}, API tokens: ${api_tokens}, approvals: ${approvals}.`,
+        message: `Offboarded ${body.name}. Sessions: ${sessions}, API tokens: ${api_tokens}, approvals: ${approvals}.${pending}`,
       };
     },
   };

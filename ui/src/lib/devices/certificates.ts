@@ -107,7 +107,10 @@ export function revokeCertificate(
       submit: verb,
       typed: node_id,
       text: eject ? `This also revokes every certificate that the device has signed. ${reach}` : reach,
-      fields: [{ ...REASON, required: true }],
+      fields: [
+        { ...REASON, required: true },
+        { name: 'keep_token', label: 'Keep its enrollment token usable', kind: 'check' },
+      ],
       preview: () =>
         affectedDevices({ org_id, app_id }, { revoke: node_id, public_key, eject }).then(whoIsDisconnected),
       command: (form) =>
@@ -117,6 +120,7 @@ export function revokeCertificate(
           reason: form.text('reason'),
           eject,
           'public-key': public_key,
+          'keep-token': form.flag('keep_token'),
         }),
     },
     async run(form) {

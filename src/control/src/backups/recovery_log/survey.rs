@@ -77,7 +77,10 @@ impl Expectation {
     pub(super) fn failure(&self, own: Option<&Path>, scanner: &Scanner) -> Option<Diagnosis> {
         let (cause, repair) = match self.unreadable(own, scanner) {
             Some(cause) => (cause, "make it readable with its key, or delete it if it is corrupt"),
-            None => (self.absent(scanner)?, "put the latest .recovery/ in PEAT_BACKUP_DIR"),
+            None => (
+                self.absent(scanner)?,
+                "put the latest .recovery/ in PEAT_BACKUP_DIR or, without one, in the directory DATA_DIR-recovery",
+            ),
         };
         let cause = format!(
             "could not replay the recovery log, so this cluster may lack revocations, rotations and erasures: {cause}"
@@ -107,7 +110,9 @@ impl Expectation {
 
     /// Returns what shows that the latest log of the state's former cluster isn't among the files.
     fn absent(&self, scanner: &Scanner) -> Option<String> {
-        // A cluster that kept no log restores without one.
+        if self.is_held && self.recorded.is_empty() {
+            return Some("the backup's cluster kept none".to_owned());
+        }
         let latest = self.recorded.last().filter(|_| self.is_behind())?;
         let backup = self.backup?;
         let is_expected = |file: &&Content| file.cluster_id == backup.cluster_id;
