@@ -379,6 +379,18 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     let formation = context.client.send(request).await?.into_json();
     print(&context, &formation)?;
+    if let Some((app, false)) = &created
+        && context
+            .client
+            .call(requests::get_policies(org, app))
+            .await
+            .is_ok_and(|view| !view.peat_defaults)
+    {
+        eprintln!(
+            "note: Peat's version fields and `_deleted` don't apply yet. After `peat-gateway cluster upgrade`, run \
+             `peat-gateway formation policy defaults {app} on --org {org}`."
+        );
+    }
     match created {
         Some((app, true)) => drop(
             context
@@ -387,7 +399,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .await?,
         ),
         Some((app, false)) if std::io::stderr().is_terminal() => eprintln!(
-            "Documents never expire without a policy. For Peat's own defaults, run \
+            "Documents never expire without a policy. For Peat's own expiry, run \
              `peat-gateway formation policy preset {app} --org {org}`."
         ),
         _ => {}

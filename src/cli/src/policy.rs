@@ -30,7 +30,12 @@ pub(crate) enum Verb {
         #[arg(short, long)]
         yes: bool,
     },
-    /// Add Peat's own defaults: expiry of beacons and platforms, `_deleted`, and the version fields of its types
+    /// Switch on or off what applies beneath the policies: the version fields of Peat's types, and `_deleted`
+    Defaults {
+        #[command(flatten)]
+        target: FormationArgument<Switch>,
+    },
+    /// Add Peat's own policies, so that beacons and platforms expire, and deleted documents lose their history
     Preset {
         #[command(flatten)]
         formation: FormationArgument,
@@ -44,6 +49,13 @@ pub(crate) enum Verb {
 pub(crate) struct Collection {
     /// Collection, or a pattern in which `*` matches any text
     collection: String,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct Switch {
+    /// Whether they apply; in a new formation, they do
+    #[arg(value_parser = ["on", "off"], ignore_case = true)]
+    state: String,
 }
 
 #[derive(Args, Debug)]
@@ -132,6 +144,7 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
         Verb::Set(Set { target, .. })
         | Verb::Update(Update { set: Set { target, .. }, .. })
         | Verb::Remove { target, .. } => target.id(),
+        Verb::Defaults { target } => target.id(),
     };
     let response = context.client.send(requests::get_policies(org, &app)).await?;
     let stored = response.decode()?;
@@ -140,6 +153,10 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
     let is_confirmed = match verb {
         Verb::List { .. } => return print(context, &stored),
         Verb::Preset { yes, .. } => yes,
+        Verb::Defaults { target } => {
+            body.peat_defaults = Some(target.operands.state.eq_ignore_ascii_case("on"));
+            true
+        }
         Verb::Remove { target, yes } => {
             let Collection { collection } = target.operands;
             let at = body.policies.iter().position(|rule| rule.collection == collection);
@@ -285,5 +302,10 @@ fn print(context: &Context, view: &PoliciesView) -> Result<(), Failure> {
         ("KEEPS VERSIONS", "/kept"),
         ("POSITION FIELDS", "/position"),
     ];
+    if view.peat_defaults {
+        eprintln!(
+            "Peat's version fields and `_deleted` apply beneath the policies; see `formation policy defaults`."
+        );
+    }
     context.print_rows(&columns, &view.policies.iter().map(row).collect::<Vec<Value>>())
 }

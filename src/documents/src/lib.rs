@@ -75,7 +75,7 @@ pub struct LoadedDocument<'r> {
     app: AppId,
     key: DocumentKey,
     record: Document,
-    /// Empty if the document is deleted.
+    /// Empty if the document is deleted, unless the deletion has kept its history.
     state: State,
     /// The number of changes that retention has removed from the start of the history.
     trimmed_changes: usize,
@@ -125,15 +125,22 @@ impl<'r> LoadedDocument<'r> {
         };
         let heads =
             earlier.as_ref().map_or_else(|| texts(&self.record.heads), |old| texts(old.heads()));
+        let Document { document_sequence, last_modified, bytes, .. } = self.record;
+        let deleted = self.record.deleted && earlier.is_none();
         let version = earlier.as_ref().unwrap_or(&self.state);
-        let Document { document_sequence, last_modified, deleted, bytes, .. } = self.record;
         let content = match options.form {
             _ if deleted => "null".to_owned(),
             Form::Said => version.unwrapped_text(),
             Form::Stored => version.to_json().to_string(),
         };
         let content = RawValue::from_string(content).map_err(Error::internal)?;
-        let list = || fields::list(self, version, trace, options.form);
+        let list = || {
+            if deleted {
+                Ok(Default::default())
+            } else {
+                fields::list(self, version, trace, options.form)
+            }
+        };
         let (fields, fields_cut) = options.with_fields.then(list).transpose()?.unzip();
         let doc_id = self.key.to_string();
         Ok(DocumentView {

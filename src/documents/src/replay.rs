@@ -60,7 +60,7 @@ impl Window {
 
 impl LoadedDocument<'_> {
     pub(crate) fn replay(&self, window: Window) -> Result<Replayed, Error> {
-        if self.record.deleted {
+        if !self.record.has_history() {
             return Ok(Replayed::default());
         }
         if let Some(timeline) = self.since_checkpoint()? {

@@ -17,6 +17,7 @@ mod live;
 mod membership;
 mod observer;
 mod old_documents;
+mod peat_defaults;
 pub(crate) mod random;
 mod relays;
 mod released_versions;

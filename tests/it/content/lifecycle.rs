@@ -201,12 +201,36 @@ fn size_limit_counts_kept_versions_and_deletes_the_oldest() {
 }
 
 #[test]
+fn a_new_formation_deletes_a_marked_document_but_keeps_its_history() {
+    with_gateway(async |fixture| {
+        fixture.ok("formation policy set field orders --keep-versions 1d");
+        assert_eq!(fixture.ok("formation policy list field")["peat_defaults"], true);
+        let mut unit = fixture.mesh_node(&[]);
+        let history = || fixture.ok("document changes field orders:o");
+        unit.write(json!({"key": "orders:o", "fields": {"v": "x"}}));
+        fixture.wait_content("orders:o", &json!({"v": "x"})).await;
+        unit.write(json!({"key": "orders:o", "fields": {"v": "x", "_deleted": true}}));
+        fixture.wait_deleted("orders:o", "soft_deleted").await;
+        let changes = history();
+        assert_eq!(changes.as_array().unwrap().len(), 2, "{changes}");
+        let first = changes[1]["hash"].as_str().unwrap();
+        let earlier = fixture.ok(&format!("document get field orders:o --heads {first}"));
+        assert_eq!(earlier["content"], json!({"v": "x"}));
+
+        unit.write(json!({"key": "orders:o", "fields": {"v": "x"}}));
+        fixture.wait_content("orders:o", &json!({"v": "x"})).await;
+        assert_eq!(history().as_array().unwrap().len(), 3);
+    });
+}
+
+#[test]
 fn soft_deletions_and_ignored_collections_follow_their_policies() {
     with_gateway(async |fixture| {
         let device = fixture.device("a", &[&fixture.gateway]).await;
         let soft_delete = |key: &str| {
             device.write(&Change::SoftDelete { key: key.into(), reason: "done".into() }).unwrap()
         };
+        fixture.ok("formation policy defaults field off");
         for key in ["orders:before", "orders:after", "noise:stored"] {
             put(&device, key, "x");
             fixture.wait_content(key, &json!({"v": "x"})).await;

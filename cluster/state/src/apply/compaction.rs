@@ -15,7 +15,7 @@ pub(super) fn compact(work: &mut ApplyContext<'_>, command: CompactDocument) -> 
     if !open.existed {
         return reject(Message::DocumentNotFound { document: echo(document.as_str()) });
     }
-    if open.record.deleted {
+    if !open.record.has_history() {
         return reject(Message::DocumentDeleted { document: document.clone() });
     }
     let base = open.record.base_sequence;

@@ -23,21 +23,23 @@ use crate::{keys, query};
 const DISMISSED_MAX: usize = 2 * ALTERNATIVES_MAX;
 
 pub(super) fn set_policies(work: &mut ApplyContext<'_>, command: SetPolicies) -> Decided {
-    let SetPolicies { org_id, app_id, expected_revision, policies } = command;
+    let SetPolicies { org_id, app_id, expected_revision, policies, peat_defaults } = command;
     if policies.len() > POLICIES_MAX || policies.iter().any(|policy| policy.problem().is_some()) {
         return reject(Message::InvalidPolicies);
     }
     let formation = work.parent_formation(&org_id, &app_id)?;
-    check_revision(
-        expected_revision,
-        query::collection_policies(&work.rows, &org_id, &app_id)?.revision,
-    )?;
+    let stored = query::collection_policies(&work.rows, &org_id, &app_id)?;
+    check_revision(expected_revision, stored.revision)?;
     if !policies.iter().any(CollectionPolicy::counts_time) {
         // The leader stops updating the record, so it would later count all that time as an outage.
         work.rows.delete(Space::Peer, keys::recovery::uptime(&org_id, &app_id))?;
     }
-    let policies =
-        CollectionPolicies { policies, revision: work.entry.index, changed_at: work.entry.now };
+    let policies = CollectionPolicies {
+        policies,
+        revision: work.entry.index,
+        changed_at: work.entry.now,
+        peat_defaults: peat_defaults.or(stored.peat_defaults),
+    };
     work.rows.put_record(Space::Peer, keys::collection_policies(&org_id, &app_id), &policies)?;
     wake_observer(work, formation)
 }

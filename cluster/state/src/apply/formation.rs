@@ -10,11 +10,12 @@ use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
-    EnrollmentSettings, Formation, FormationStatus, MeshAccess, MeshIdOwner,
+    CollectionPolicies, EnrollmentSettings, Formation, FormationStatus, MeshAccess, MeshIdOwner,
     PEER_ADDRESS_BYTES_MAX, STATIC_PEERS_MAX,
 };
 use crate::rejection::Message;
 use crate::space::{ReadError, Reader, Space};
+use crate::version_gates::SAFE_DEFAULTS_FROM;
 
 /// Length of a mesh ID, in characters.
 const MESH_ID_BYTES: usize = 8;
@@ -60,6 +61,14 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateFormation) -> D
     deletion_steps::end_predecessor(work, &org_id, &app_id)?;
     work.rows.put_record(Space::MeshId, keys::mesh_id(&mesh_id), &owner)?;
     work.rows.put_record(Space::Genesis, key, &genesis)?;
+    if work.has_version(SAFE_DEFAULTS_FROM)? {
+        let policies = CollectionPolicies { peat_defaults: Some(true), ..Default::default() };
+        work.rows.put_record(
+            Space::Peer,
+            keys::collection_policies(&org_id, &app_id),
+            &policies,
+        )?;
+    }
     let mesh_slot = match &shared_port_key {
         Some(key) => {
             if !work.rows.has(Space::SharedPortKey, &keys::shared_port_key())? {

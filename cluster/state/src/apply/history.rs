@@ -34,7 +34,7 @@ pub(super) fn checkpoint(work: &mut ApplyContext<'_>, command: CheckpointDocumen
     let saved = staging::take_saved(work, &org_id, &app_id, &document, saved)?;
     let mut open = existing(work, &org_id, &app_id, &document)?;
     let record = &open.record;
-    if record.deleted {
+    if !record.has_history() {
         return reject(Message::DocumentDeleted { document: document.clone() });
     }
     // A replacement raises `base_sequence` above every sequence that the leader can have read before.
@@ -65,7 +65,7 @@ pub(super) fn trim(work: &mut ApplyContext<'_>, command: TrimHistory) -> Decided
         None if sequence > base_sequence => return stale(&document),
         None => {}
         Some(TrimmedBase { replaces, mut heads, saved, remainder }) => {
-            let fits = !open.record.deleted
+            let fits = open.record.has_history()
                 && replaces == base_sequence
                 && remainder.is_some() == (sequence < base_sequence)
                 // Lowering the base's sequence would expose the rows of a replaced history.

@@ -24,6 +24,9 @@ pub struct SetPolicies {
     /// The new policies, in order.
     #[n(3)]
     pub policies: Vec<CollectionPolicy>,
+    /// Switches Peat's defaults on or off. Requires version 12.
+    #[n(4)]
+    pub peat_defaults: Option<bool>,
 }
 
 impl SetPolicies {
@@ -34,7 +37,7 @@ impl SetPolicies {
         policies: Vec<CollectionPolicy>,
     ) -> Self {
         let (org_id, app_id) = formation;
-        Self { org_id, app_id, expected_revision, policies }
+        Self { org_id, app_id, expected_revision, policies, peat_defaults: None }
     }
 }
 

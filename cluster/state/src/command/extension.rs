@@ -18,7 +18,7 @@ use crate::version_gates::{
     CLOCK_GAPS_FROM, CLOCK_JUMPS_FROM, COVERAGE_FROM, DELETION_STEPS_FROM, DELIVERY_PERIODS_FROM,
     DEVICE_KEYS_FROM, DEVICE_NAMES_FROM, ERASURE_RECORDS_FROM, FORMATION_SETTINGS_FROM, LINKS_FROM,
     POLICIES_FROM, POSITION_FIELDS_FROM, PRESENCE_FROM, PROBLEM_ENDINGS_FROM, RECOVERY_FROM,
-    RECOVERY_LOG_FROM, RETENTION_FROM, SECURITY_SETTINGS_FROM, UPTIME_FROM,
+    RECOVERY_LOG_FROM, RETENTION_FROM, SAFE_DEFAULTS_FROM, SECURITY_SETTINGS_FROM, UPTIME_FROM,
 };
 
 /// The content of [`Command::Extension`].
@@ -98,6 +98,7 @@ impl Extension {
             Self::ChangeDocument(ChangeDocument { terms: Some(_), .. }) => ERASURE_RECORDS_FROM,
             Self::ChangeSecuritySettings(_) => SECURITY_SETTINGS_FROM,
             Self::RecordUptime(_) => UPTIME_FROM,
+            Self::SetPolicies(SetPolicies { peat_defaults: Some(_), .. }) => SAFE_DEFAULTS_FROM,
             Self::SetPolicies(SetPolicies { policies, .. })
                 if policies
                     .iter()

@@ -171,7 +171,8 @@ pub enum EventBody {
         #[cbor(n(2), with = "minicbor::bytes")]
         saved: Vec<u8>,
     },
-    /// Deletes the document: removes its base and changes, keeps the index, and ignores later changes.
+    /// Deletes the document: removes its base and changes unless [`Deletion::keeps_history`] is set, keeps the index,
+    /// and ignores later changes.
     #[n(2)]
     Tombstone,
     /// Like [`EventBody::Snapshot`], for a state that contains all committed changes. Only the new changes

@@ -94,12 +94,15 @@ pub struct Deletion {
     /// The version field of the deleted version and its value as JSON text, by which older copies are recognized.
     #[n(2)]
     pub last_version: Option<(String, String)>,
+    /// `Some(true)` if the document's history stays. Since version 12.
+    #[n(3)]
+    pub keeps_history: Option<bool>,
 }
 
 impl Deletion {
     /// Describes a deletion by the gateway.
     pub const fn by_gateway(reason: DeletionReason) -> Self {
-        Self { reason, tombstone: None, last_version: None }
+        Self { reason, tombstone: None, last_version: None, keeps_history: None }
     }
 
     /// Describes a device's tombstone.
@@ -108,6 +111,7 @@ impl Deletion {
             reason: DeletionReason::Tombstone,
             tombstone: Some((hash, deleted_at)),
             last_version: None,
+            keeps_history: None,
         }
     }
 }

@@ -62,6 +62,11 @@ pub struct Document {
 }
 
 impl Document {
+    /// Whether the document has a stored history: it is live, or its deletion has kept that.
+    pub fn has_history(&self) -> bool {
+        !self.deleted || self.bytes > 0
+    }
+
     /// Whether the start of the current history has been trimmed, so that the base is a checkpoint.
     pub fn is_trimmed(&self) -> bool {
         self.floor.as_ref().is_some_and(|floor| !floor.heads.is_empty())

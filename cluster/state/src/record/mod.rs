@@ -37,6 +37,7 @@ mod notification;
 mod organization;
 mod past_version;
 mod payload;
+mod peat_preset;
 pub(crate) mod pending_deletion;
 pub(crate) mod periods;
 mod policy;
@@ -137,6 +138,7 @@ pub use notification::{
 pub use organization::{Organization, OrganizationCounters, OrganizationQuotas, OrganizationRow};
 pub use past_version::{PAST_VERSION_BYTES_MAX, PastVersion};
 pub use payload::{Payload, Redaction};
+pub use peat_preset::PEAT_PRESET;
 pub use policy::{
     ABSENCE_MS_DEFAULT, CollectionPolicies, CollectionPolicy, Decoding, POLICIES_MAX,
     POLICY_DURATION_MS_MIN, POLICY_TEXT_BYTES_MAX, VERSION_FIELDS_MAX, may_remove_more,

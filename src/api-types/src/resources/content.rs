@@ -1,13 +1,10 @@
 //! API types for collection policies, requests about single documents, and decoding.
 
-use peat_gateway_state::record::{CollectionPolicy, Decoding};
+use peat_gateway_state::record::{CollectionPolicy, Decoding, PEAT_PRESET};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::SecretText;
-
-const MINUTE_MS: u64 = 60_000;
-const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 /// How the documents of some collections end, and how their versions are ordered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -51,34 +48,9 @@ impl PolicyRule {
         Self { collection: collection.into(), ..Self::default() }
     }
 
-    /// Returns the policies that follow Peat's own defaults.
-    ///
-    /// Peat gives some collections a time to live. Others expire only on devices that run its optional timer, so their
-    /// documents stay for as long as any device holds them. The version fields are those of Peat's types.
+    /// Returns the policies that follow Peat's own settings, including expiry.
     pub fn peat_preset() -> Vec<Self> {
-        let rule = |collection: &str, expire_after_ms, expire_unheld, fields: &[&str]| Self {
-            expire_after_ms,
-            expire_unheld,
-            soft_delete: true,
-            version_fields: fields.iter().map(|field| (*field).to_owned()).collect(),
-            ..Self::new(collection)
-        };
-        vec![
-            rule("beacons", Some(HOUR_MS), false, &["timestamp"]),
-            rule("platforms", Some(HOUR_MS), false, &["last_heartbeat", "timestamp"]),
-            rule("node*positions", Some(10 * MINUTE_MS), false, &["timestamp"]),
-            rule("fleet/*/position", Some(HOUR_MS), false, &["timestamp"]),
-            rule("fleet/*/heartbeat", Some(HOUR_MS), false, &["timestamp"]),
-            rule("fleet/*/task-state", Some(HOUR_MS), false, &["timestamp"]),
-            rule("capabilities", None, true, &[]),
-            rule("cells", None, true, &["last_update", "timestamp"]),
-            rule("nodes", None, false, &["last_heartbeat", "last_seen", "timestamp"]),
-            rule("tracks", None, false, &["last_update", "last_seen", "timestamp"]),
-            rule("commands", None, false, &["last_update"]),
-            rule("node*states", None, false, &["timestamp"]),
-            rule("cell*states", None, false, &["timestamp"]),
-            rule("*", None, false, &[]),
-        ]
+        PEAT_PRESET.iter().cloned().map(Into::into).collect()
     }
 }
 
@@ -137,15 +109,18 @@ pub struct PoliciesBody {
     /// The policies, in order.
     #[serde(default)]
     pub policies: Vec<PolicyRule>,
-    /// Appends Peat's own defaults, except for the patterns that `policies` has.
+    /// Appends Peat's own policies, including expiry, except for the patterns that `policies` has.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub preset: bool,
+    /// Whether Peat's version fields and `_deleted` apply beneath the policies. If omitted, this stays as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peat_defaults: Option<bool>,
 }
 
 impl PoliciesBody {
     /// Creates the body.
     pub fn new(policies: Vec<PolicyRule>, preset: bool) -> Self {
-        Self { policies, preset }
+        Self { policies, preset, peat_defaults: None }
     }
 
     /// Returns the policies to store. The error has the JSON pointer of the first invalid field, and what it must be.
@@ -187,6 +162,9 @@ impl PoliciesBody {
 pub struct PoliciesView {
     /// The policies, in order. The first that matches a collection applies.
     pub policies: Vec<PolicyRule>,
+    /// Whether Peat's version fields and `_deleted` apply beneath the policies. They do in a new formation.
+    #[serde(default)]
+    pub peat_defaults: bool,
     /// The revision of the policies, also sent as `ETag`, for `If-Match`.
     pub revision: u64,
 }

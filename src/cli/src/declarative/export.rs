@@ -52,8 +52,12 @@ fn contents(
     for stored in others.flat_map(list).chain(rules) {
         match stored.resource.spec.clone() {
             Spec::Formation(formation) => push(&mut into.formations, *formation),
-            Spec::CollectionPolicies(own) if own.policies.is_empty() => {}
-            Spec::CollectionPolicies(own) => push(&mut into.collection_policies, own),
+            Spec::CollectionPolicies(mut own) => {
+                own.peat_defaults.take_if(|is_on| *is_on);
+                if !own.policies.is_empty() || own.peat_defaults.is_some() {
+                    push(&mut into.collection_policies, own);
+                }
+            }
             Spec::Provider(provider) => push(&mut into.providers, *provider),
             Spec::Rule(rule) => push(&mut into.rules, *rule),
             Spec::Sink(sink) => push(&mut into.sinks, *sink),

@@ -118,14 +118,20 @@ pub(super) struct Policies {
     /// The policies. The first that matches a collection applies.
     #[serde(default)]
     pub(super) policies: Vec<PolicyRule>,
-    /// Appends Peat's own defaults, except for the patterns that `policies` has.
+    /// Appends Peat's own policies, including expiry, except for the patterns that `policies` has.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) preset: bool,
+    /// Whether Peat's version fields and `_deleted` apply beneath the policies. If omitted, this stays as it is: on in
+    /// a new formation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) peat_defaults: Option<bool>,
 }
 
 impl Policies {
     pub(super) fn body(&self) -> PoliciesBody {
-        PoliciesBody::new(self.policies.clone(), self.preset)
+        let mut body = PoliciesBody::new(self.policies.clone(), self.preset);
+        body.peat_defaults = self.peat_defaults;
+        body
     }
 }
 

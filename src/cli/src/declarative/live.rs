@@ -176,8 +176,12 @@ impl Live {
                         Err(error) if error.code() == Some("not_found") => continue,
                         response => self.decode(&response?)?,
                     };
-                    let policies =
-                        Policies { app_id: app_id.clone(), policies: view.policies, preset: false };
+                    let policies = Policies {
+                        app_id: app_id.clone(),
+                        policies: view.policies,
+                        preset: false,
+                        peat_defaults: Some(view.peat_defaults),
+                    };
                     self.add(
                         scope.0.clone(),
                         Spec::CollectionPolicies(policies),

@@ -11,11 +11,16 @@ use super::resource::Spec;
 pub(super) fn keep(desired: &mut Desired, live: &Live) {
     for declared in &mut desired.resources {
         let Some(stored) = live.resources.get(&declared.resource.key()) else { continue };
-        if let (Spec::Sink(new), Spec::Sink(old)) =
-            (&mut declared.resource.spec, &stored.resource.spec)
-            && let Some((new, old)) = new.sink_type.as_mut().zip(old.sink_type.as_ref())
-        {
-            keep_transport(new, old);
+        match (&mut declared.resource.spec, &stored.resource.spec) {
+            (Spec::Sink(new), Spec::Sink(old)) => {
+                if let Some((new, old)) = new.sink_type.as_mut().zip(old.sink_type.as_ref()) {
+                    keep_transport(new, old);
+                }
+            }
+            (Spec::CollectionPolicies(new), Spec::CollectionPolicies(old)) => {
+                new.peat_defaults = new.peat_defaults.or(old.peat_defaults);
+            }
+            _ => {}
         }
     }
 }

@@ -34,6 +34,7 @@ impl Documents {
         scope.formation(&snapshot)?;
         let stored = query::collection_policies(snapshot.reader(), &scope.org, &scope.app)?;
         let mut view = PoliciesView::default();
+        view.peat_defaults = stored.has_peat_defaults();
         view.policies = stored.policies.into_iter().map(Into::into).collect();
         view.revision = stored.revision;
         Ok(Reply { value: view, index: snapshot.index() })
@@ -58,10 +59,16 @@ impl Documents {
         };
         let scope = FormationRef::parse(org, app)?;
         let policies = body.to_policies().map_err(invalid)?;
-        scope.formation(&self.store.read_linearizable(0).await?)?;
+        let snapshot = self.store.read_linearizable(0).await?;
+        scope.formation(&snapshot)?;
+        let has_defaults = query::collection_policies(snapshot.reader(), &scope.org, &scope.app)?
+            .has_peat_defaults();
         let mut view = PoliciesView::default();
+        view.peat_defaults = body.peat_defaults.unwrap_or(has_defaults);
         view.policies = policies.iter().cloned().map(Into::into).collect();
-        let command = SetPolicies::new((scope.org, scope.app), expected_revision, policies);
+        let mut command = SetPolicies::new((scope.org, scope.app), expected_revision, policies);
+        // Repeating the stored value works before an upgrade is finished, too.
+        command.peat_defaults = body.peat_defaults.filter(|is_on| *is_on != has_defaults);
         let index = self.store.propose(call, Extension::SetPolicies(command).into()).await?.index;
         view.revision = index;
         Ok(Reply { value: view, index })

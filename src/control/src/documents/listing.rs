@@ -146,6 +146,10 @@ fn count_keys(
 ) -> Result<(), Error> {
     let mut budget = KEY_COUNT_BYTES_MAX;
     for summary in page {
+        if summary.deleted {
+            summary.key_count = Some(0);
+            continue;
+        }
         let Some(left) = budget.checked_sub(summary.bytes) else { continue };
         budget = left;
         let key = DocumentKey::from_trusted(&summary.doc_id);

@@ -43,7 +43,7 @@ impl StoredDocument {
         // The record of an erasure outlives the document's other rows, and even its formation.
         let is_erased = erased_document(view, org, app, document)?.is_some();
         let erasure = is_erased.then(|| Deletion::by_gateway(DeletionReason::Erased));
-        let Some(content) = query::document_state(view, org, app, document)? else {
+        let Some(mut content) = query::document_state(view, org, app, document)? else {
             return Ok(is_erased.then(|| Self {
                 deleted: true,
                 deletion: erasure,
@@ -51,7 +51,13 @@ impl StoredDocument {
                 ..Self::default()
             }));
         };
-        let head = content.document;
+        let mut head = content.document;
+        if head.deleted {
+            // A history that the deletion has kept is only for readers.
+            content.base.clear();
+            content.changes.clear();
+            head.bytes = 0;
+        }
         let mut holder = head.holder;
         // A document from before cluster version 8 has the sender in its change index.
         if holder.is_none()

@@ -232,7 +232,7 @@ fn prepare(
     checked_base: Option<u64>,
 ) -> Result<Rewrite, MaintenanceError> {
     let record = query::document(view, &target.org, &target.app, &target.document)?;
-    let Some(record) = record.filter(|record| !record.deleted) else {
+    let Some(record) = record.filter(|record| record.has_history()) else {
         return Ok(Rewrite::NotDue);
     };
     if let Some(is_due) = is_checkpoint_due(&record) {

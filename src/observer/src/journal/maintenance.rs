@@ -41,7 +41,7 @@ impl Target {
     /// Reads what is needed to load the current state.
     pub(super) fn state(&self, view: &dyn Reader) -> Result<DocumentContent, MaintenanceError> {
         let content = query::document_state(view, &self.org, &self.app, &self.document)?;
-        content.filter(|content| !content.document.deleted).ok_or(MaintenanceError::Stale)
+        content.filter(|content| content.document.has_history()).ok_or(MaintenanceError::Stale)
     }
 }
 

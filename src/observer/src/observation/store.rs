@@ -15,6 +15,7 @@ use crate::document::event;
 use crate::document::graph::Node;
 use crate::document::replica::Replica;
 use crate::document::stored_history::StoredHistory;
+use crate::document::version::Version;
 use crate::journal::Journal;
 
 /// One formation's view of the committed state.
@@ -83,6 +84,16 @@ impl<J: Journal> Store<J> {
         heads: &[Hash32],
     ) -> Result<bool, ReadError> {
         Ok(self.head(document)?.is_some_and(|head| head.heads == heads))
+    }
+
+    /// Whether a version builds on the latest one that a document had, even if it is deleted.
+    pub(super) fn is_continued_by(
+        &self,
+        document: &DocumentKey,
+        version: &Version,
+    ) -> Result<bool, ReadError> {
+        let has = |head: &Hash32| version.nodes().iter().any(|node| node.hash.0 == head.0);
+        Ok(self.head(document)?.is_some_and(|head| head.heads.iter().all(has)))
     }
 
     /// Returns the reason of a document's latest deletion.

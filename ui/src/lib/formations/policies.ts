@@ -209,15 +209,31 @@ export function removePolicy(formation: InFormation, stored: Stored, { collectio
 
 export function addPreset(formation: InFormation, { policies, revision }: Stored): Act {
   return {
-    label: "Add Peat's defaults…",
+    label: "Add Peat's policies…",
     permission: 'formation:update',
     scope: formation,
     dialog: {
-      title: "Add Peat's defaults",
+      title: "Add Peat's policies",
       submit: 'Add',
       text: `${PRESET_SUMMARY} ${DELETES_STORED}`,
       command: () => commandLine('formation policy preset', [formation.app_id], { org: formation.org_id }),
     },
     run: () => savePolicies(formation, { policies, preset: true }, revision),
+  };
+}
+
+export function switchDefaults(formation: InFormation, { policies, revision, peat_defaults }: Stored): Act {
+  const state = peat_defaults ? 'off' : 'on';
+  return {
+    label: `Switch defaults ${state}…`,
+    permission: 'formation:update',
+    scope: formation,
+    dialog: {
+      title: `Switch Peat's defaults ${state}`,
+      submit: `Switch ${state}`,
+      text: "With the defaults, the version fields of Peat's types order versions, and _deleted deletes a document but keeps its history.",
+      command: () => commandLine('formation policy defaults', [formation.app_id, state], { org: formation.org_id }),
+    },
+    run: () => savePolicies(formation, { policies, peat_defaults: !peat_defaults }, revision),
   };
 }

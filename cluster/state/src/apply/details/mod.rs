@@ -190,15 +190,13 @@ fn given(command: &Command) -> Vec<AuditDetail> {
 fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
     let detail = AuditDetail::new;
     match extension {
-        Extension::SetPolicies(c) if c.policies.is_empty() => {
-            vec![detail("policy", "none".to_owned())]
+        Extension::SetPolicies(c) => {
+            let policies =
+                c.policies.iter().take(crate::record::POLICIES_MAX).map(ToString::to_string);
+            let policies = policies.chain(c.policies.is_empty().then(|| "none".to_owned()));
+            let defaults = c.peat_defaults.map(|is_on| detail("peat_defaults", is_on.to_string()));
+            policies.map(|text| detail("policy", text)).chain(defaults).collect()
         }
-        Extension::SetPolicies(c) => c
-            .policies
-            .iter()
-            .take(crate::record::POLICIES_MAX)
-            .map(|one| detail("policy", one.to_string()))
-            .collect(),
         Extension::ChangeDocument(c) => vec![match &c.action {
             DocumentAction::Erase => detail("document", "erased".to_owned()),
             DocumentAction::Resolve(None) => detail("resolved", "current".to_owned()),

@@ -3,6 +3,7 @@
 //! A deleted document keeps its head record and its hashes, by which the leader recognizes an old copy. Each deletion
 //! beyond the formation's limit removes those of the oldest one, so the limit holds without a background task.
 
+use super::OpenDocument;
 use crate::apply::overlay::Deleted;
 use crate::apply::work::{ApplyContext, Decided};
 use crate::ids::{AppId, DocumentKey, OrgId};
@@ -148,6 +149,11 @@ fn forget(
     document: &DocumentKey,
     budget: &mut u64,
 ) -> Decided<Option<Document>> {
+    let mut open = OpenDocument::open(work, org, app, document)?;
+    if open.record.bytes > 0 {
+        open.drop_bytes(work, open.record.document_sequence)?;
+        open.close(work)?;
+    }
     let record = query::document(&work.rows, org, app, document)?.unwrap_or_default();
     let range = keys::document_range(org, app, document);
     let replaced = record.replaced_bytes.map(|_| Space::DocumentChange);

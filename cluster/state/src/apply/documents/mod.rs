@@ -210,6 +210,7 @@ impl<'d> OpenDocument<'d> {
         if !self.index_event(work, event_id)? {
             return Ok(None);
         }
+        let keeps_history = deletion.as_ref().is_some_and(|one| one.keeps_history == Some(true));
         if deletion.is_some() {
             let mut notes = query::document_notes(&work.rows, (self.org, self.app), self.key)?;
             // A deletion ends the alternatives, including those whose holders are absent.
@@ -218,7 +219,12 @@ impl<'d> OpenDocument<'d> {
             work.rows.put_record(Space::EventIndex, self.row.clone(), &notes)?;
         }
         let sequence = self.next_event(work);
-        self.drop_bytes(work, sequence)?;
+        if keeps_history {
+            // The changes in one row have consecutive sequences, and this event takes a sequence.
+            self.write_changes(work);
+        } else {
+            self.drop_bytes(work, sequence)?;
+        }
         self.record.deleted = true;
         self.record.divergence = None;
         Ok(Some(sequence))

@@ -261,7 +261,9 @@ fn is_prunable(stored: &Stored, desired: &Desired) -> bool {
 fn is_initial(spec: &Spec) -> bool {
     match spec {
         Spec::HistoryRetention(limits) => *limits == HistoryRetentionBody::default(),
-        Spec::CollectionPolicies(own) => own.policies.is_empty(),
+        Spec::CollectionPolicies(own) => {
+            own.policies.is_empty() && own.peat_defaults != Some(false)
+        }
         Spec::TwoPersonRule(enabled) => !enabled,
         Spec::Setting(setting) => setting.is_default() || setting.is_removed(),
         _ => false,

@@ -250,6 +250,11 @@ impl Replica {
         Have { last_sync: since.to_vec(), bloom: BloomFilter::from_hashes(hashes.iter()) }
     }
 
+    /// Whether the document is live, or its deletion has kept its stored history.
+    pub(crate) fn has_history(&self) -> bool {
+        !self.deleted || self.deletion().is_some_and(|one| one.keeps_history == Some(true))
+    }
+
     /// Marks the document deleted.
     pub(crate) fn delete(&mut self, deletion: Deletion) {
         self.is_erased |= deletion.reason == DeletionReason::Erased;

@@ -260,7 +260,7 @@ impl<J: Journal> Pass<'_, J> {
         }
         // This finds the documents that grew too slowly for any one leader to notice, and long snapshots.
         let may_be_long = leftovers.is_some()
-            && !measured.record.deleted
+            && measured.record.has_history()
             && measured.index.rows > LONG_HISTORY_CHANGES as u64;
         if is_checkpoint_due(&measured.record).unwrap_or(may_be_long) {
             let proposer = self.worker.proposer.clone();

@@ -111,7 +111,7 @@ fn next_step(
     if floor <= floor_of(&record) {
         return Ok(Step::Done);
     }
-    if record.deleted {
+    if !record.has_history() {
         return Ok(Step::Mark(floor));
     }
     let has_checkpoint = record.checkpoint.is_some() || record.is_trimmed();

@@ -73,6 +73,7 @@ impl<J: Journal> Observation<J> {
         let now_ms = self.now.unix_ms;
         let mut updated_at = 0;
         if self.reviews.any_policy(|_| true)
+            || self.reviews.may_have_marks(now_ms)
             || query::document_totals(&*view, org, app)?.diverged > 0
         {
             self.store.scan(|document, head| {
@@ -188,7 +189,7 @@ impl<J: Journal> Observation<J> {
             return Ok(());
         };
         let expires_at = self.reviews.policy(document).and_then(|policy| policy.expire_after_ms);
-        let expires_at = expires_at.filter(|_| is_busy || !head.deleted).map(|after_ms| {
+        let expires_at = expires_at.filter(|_| is_busy || head.has_history()).map(|after_ms| {
             self.reviews
                 .uptime
                 .expires_at(if is_busy { now_ms } else { head.last_modified }, after_ms)
@@ -221,7 +222,7 @@ impl<J: Journal> Observation<J> {
         }
         self.with_replica(GATEWAY, document, |this, replica| {
             match (reason, request) {
-                (Some(reason), _) if !replica.is_deleted() => {
+                (Some(reason), _) if replica.has_history() => {
                     this.remove(document, replica, reason)
                 }
                 (_, Some(DocumentAction::Resolve(heads))) => {
@@ -315,7 +316,7 @@ impl<J: Journal> Observation<J> {
         self.record_versions(GATEWAY, document, replica, next, Vec::new())
     }
 
-    /// Deletes a document whose content has the mark of a soft deletion, if its policy says so.
+    /// Deletes a document whose content has the mark of a soft deletion, if its policy or Peat's defaults say so.
     pub(super) fn apply_soft_deletion(&mut self, document: &DocumentKey, replica: &mut Replica) {
         if self.reviews.maybe_marked.remove(document)
             && self.reviews.has_soft_deletes(document)

@@ -1,7 +1,9 @@
 //! The policies and requests of one formation, and when each document has to be looked at because of them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::LazyLock;
 
+use memchr::memmem::Finder;
 use peat_gateway_control::internal::DELETED;
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{DocumentKey, Hash32};
@@ -22,6 +24,8 @@ const DIVERGED_INTERVAL_MS: u64 = 60_000;
 const SOFT_SEARCH_MS: u64 = 24 * 3_600_000;
 /// Estimated memory of an entry, with a key of typical length.
 const ENTRY_BYTES: usize = 192;
+
+static MARK: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(DELETED));
 
 /// An operator's request that is pending in the committed state.
 struct PendingRequest {
@@ -83,13 +87,14 @@ impl Reviews {
     /// Schedules a stored document.
     pub(super) fn add(&mut self, document: &DocumentKey, head: &Document, now: u64) {
         let changed_at = self.policies.as_ref().map_or(0, |policies| policies.changed_at);
-        let policy = self.policy(document).filter(|_| !head.deleted);
+        let policy = self.policy(document).filter(|_| head.has_history());
         let is_ignored = policy.is_some_and(|one| one.ignore);
         let expiry = policy.and_then(|one| one.expire_after_ms);
-        let may_be_marked = policy.is_some_and(|one| one.soft_delete)
+        let may_be_marked = !head.deleted
+            && self.has_soft_deletes(document)
             && head.last_modified <= changed_at.saturating_add(DIVERGED_INTERVAL_MS)
-            && now < changed_at.saturating_add(SOFT_SEARCH_MS);
-        if policy.is_some_and(|one| one.expire_unheld) {
+            && self.may_have_marks(now);
+        if !head.deleted && policy.is_some_and(|one| one.expire_unheld) {
             self.watched.insert(document.clone(), position_of(document));
         }
         if may_be_marked {
@@ -108,9 +113,9 @@ impl Reviews {
 
     /// Updates the schedule for a document's new events.
     pub(crate) fn record_events(&mut self, document: &DocumentKey, replica: &Replica, now: u64) {
-        let policy = self.policy(document).filter(|_| !replica.is_deleted());
+        let policy = self.policy(document).filter(|_| replica.has_history());
         let expiry = policy.and_then(|one| one.expire_after_ms);
-        let is_watched = policy.is_some_and(|one| one.expire_unheld);
+        let is_watched = !replica.is_deleted() && policy.is_some_and(|one| one.expire_unheld);
         if replica.is_deleted() && !self.requests.contains_key(document) {
             self.unschedule(document);
         }
@@ -129,9 +134,7 @@ impl Reviews {
 
     /// Notes events that may set the mark of a soft deletion. Reading every document for it would cost too much.
     pub(crate) fn record_content(&mut self, document: &DocumentKey, events: &[NewEvent]) {
-        let mentions = |event: &NewEvent| {
-            event.patches.windows(DELETED.len()).any(|text| text == DELETED.as_bytes())
-        };
+        let mentions = |event: &NewEvent| MARK.find(&event.patches).is_some();
         if self.has_soft_deletes(document) && events.iter().any(mentions) {
             self.maybe_marked.insert(document.clone());
         }
@@ -252,10 +255,24 @@ impl Reviews {
     }
 
     pub(crate) fn has_soft_deletes(&self, document: &DocumentKey) -> bool {
-        self.policy(document).is_some_and(|policy| policy.soft_delete)
+        self.policies.as_ref().is_some_and(CollectionPolicies::has_peat_defaults)
+            || self.policy(document).is_some_and(|policy| policy.soft_delete)
+    }
+
+    /// Whether the policies have changed so recently that stored documents may have the mark of a soft deletion.
+    pub(super) fn may_have_marks(&self, now: u64) -> bool {
+        self.policies
+            .as_ref()
+            .is_some_and(|all| now < all.changed_at.saturating_add(SOFT_SEARCH_MS))
     }
 
     pub(crate) fn version_fields(&self, document: &DocumentKey) -> &[String] {
         self.policy(document).map_or(&[], |policy| &policy.version_fields)
+    }
+
+    /// Returns the fields that order a document's versions where [`Self::version_fields`] don't. The document may have
+    /// several writers with wrong clocks, so a version that loses by them must not vanish.
+    pub(crate) fn default_version_fields(&self, document: &DocumentKey) -> &[String] {
+        self.policies.as_ref().map_or(&[], |all| all.default_version_fields(document))
     }
 }

@@ -288,14 +288,22 @@ impl<J: Journal> Observation<J> {
         reason: DeletionReason,
     ) {
         let mut deletion = Deletion::by_gateway(reason);
-        let fields = self.reviews.version_fields(document);
+        let fields =
+            [self.reviews.version_fields(document), self.reviews.default_version_fields(document)]
+                .concat();
         if matches!(
             reason,
             DeletionReason::Expired | DeletionReason::Unheld | DeletionReason::SoftDeleted
         ) && !fields.is_empty()
         {
-            deletion.last_version = replica.fields().version(fields);
+            deletion.last_version = match replica.deletion() {
+                Some(earlier) => earlier.last_version.clone(),
+                None => replica.fields().version(&fields),
+            };
         }
+        let is_asked_for = self.reviews.policy(document).is_some_and(|policy| policy.soft_delete);
+        deletion.keeps_history =
+            (reason == DeletionReason::SoftDeleted && !is_asked_for).then_some(true);
         self.delete(GATEWAY, document, replica, event::unique_hash(), deletion, None);
     }
 
@@ -360,6 +368,7 @@ impl<J: Journal> Observation<J> {
         }
         let is_new = self.learn_report(origin, replica, &version)?;
         let fields = self.reviews.version_fields(document);
+        let defaults = self.reviews.default_version_fields(document);
         let content = (!fields.is_empty() || self.reviews.has_soft_deletes(document))
             .then(|| version.fields());
         if self.reviews.has_soft_deletes(document)
@@ -367,7 +376,12 @@ impl<J: Journal> Observation<J> {
         {
             return self.ignore(origin, replica, &version);
         }
+        let mut is_by_default = false;
         let order = content.zip(deletion).and_then(|(content, deletion)| {
+            is_by_default = deletion
+                .last_version
+                .as_ref()
+                .is_some_and(|(field, _)| defaults.contains(field) && !fields.contains(field));
             match (&deletion.last_version, deletion.tombstone) {
                 (Some(last), None) => content.compare_with_version(last),
                 (Some(last), Some(_)) => {
@@ -385,6 +399,10 @@ impl<J: Journal> Observation<J> {
             // It wrote the document after it deleted it, whatever time the content has.
             report.order = None;
         }
+        if is_new && replica.has_history() && self.store.is_continued_by(document, &version)? {
+            // The device has undone the deletion, whatever its clock says.
+            report.order = Some(Ordering::Greater);
+        }
         // A version that revives the document gets no mark, so any doubt keeps it deleted.
         report.is_relay = !self.evidence(origin, replica).has_streak;
         if !report.is_live {
@@ -394,7 +412,11 @@ impl<J: Journal> Observation<J> {
         report.is_held &=
             is_tombstone && !has_tombstone && self.store.journal.version() >= POLICIES_FROM;
         report.is_reset = self.is_reset(origin, report.order.filter(|_| is_new));
-        let decision = decide(report);
+        let decision = match decide(report) {
+            // The event of a deletion has no `versions`, so only the mark can show what has lost.
+            Decision::Ignore if is_by_default && is_new && !is_outdated => Decision::Diverge,
+            decision => decision,
+        };
         if self.waits(origin, replica, &version, report, decision) {
             return Ok(());
         }

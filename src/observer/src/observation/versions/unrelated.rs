@@ -33,11 +33,16 @@ impl<J: Journal> Observation<J> {
             return self.process_after_deletion(origin, replica, version);
         }
         let is_new = self.learn_report(origin, replica, &version)?;
-        let fields = self.reviews.version_fields(document);
-        let by_field = (!fields.is_empty())
-            .then(|| version.fields().compare(&replica.fields(), fields))
-            .flatten()
+        let compare = |fields: &[String]| {
+            (!fields.is_empty())
+                .then(|| version.fields().compare(&replica.fields(), fields))
+                .flatten()
+        };
+        let by_policy = compare(self.reviews.version_fields(document));
+        let by_field = by_policy
+            .or_else(|| compare(self.reviews.default_version_fields(document)))
             .filter(|order| order.is_ne());
+        let is_by_default = by_policy.is_none() && by_field.is_some();
         let current = replica.state().content_text();
         let mut report = self.report(origin, replica, is_new);
         let is_outdated = origin.waited.is_some_and(|waited| waited.is_outdated)
@@ -69,13 +74,22 @@ impl<J: Journal> Observation<J> {
         // Nothing shows whether the device was restored, or has got back a version that an old copy had replaced.
         report.is_held |= is_revert && (!report.is_live || self.is_late_copy(origin, report));
         let can_diverge = self.store.journal.version() >= DIVERGENCE_FROM;
-        let decision = if can_diverge { decide(report) } else { Decision::Replace };
+        let is_alternative =
+            replica.versions.alternatives.iter().any(|one| one.heads == event::sorted(&heads));
+        // A write that loses by a field that nobody has chosen may be the later one, from a device with a slow clock.
+        let is_contested =
+            is_by_default && !is_outdated && (is_alternative || (is_new && report.is_live));
+        let decision = match decide(report) {
+            _ if !can_diverge => Decision::Replace,
+            Decision::Ignore if is_contested => Decision::Diverge,
+            decision => decision,
+        };
         if self.waits(origin, replica, &version, report, decision) {
             return Ok(());
         }
         match decision {
             Decision::Diverge => self.diverge(origin, replica, &version),
-            Decision::Ignore if by_field.is_some() || !is_new => {
+            Decision::Ignore if (by_field.is_some() && !is_by_default) || !is_new => {
                 self.ignore(origin, replica, &version)
             }
             Decision::Ignore => {

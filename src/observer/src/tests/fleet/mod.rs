@@ -197,6 +197,20 @@ impl Fleet {
         self.update(at, value);
     }
 
+    /// Writes a value as a new history, with Peat's own version field.
+    pub(super) fn recreate_at(&mut self, at: usize, value: &str, unix_ms: u64) {
+        self.devices[at].document = None;
+        self.write(at, value);
+        self.put(at, "timestamp", unix_ms.into());
+    }
+
+    /// Writes another field on top of the device's history.
+    pub(super) fn put(&mut self, at: usize, field: &str, value: automerge::ScalarValue) {
+        let document = self.devices[at].document.as_mut().unwrap();
+        document.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, field, value)).unwrap();
+        self.report(at, false);
+    }
+
     /// Writes a value as a new history that wins a merge with earlier ones, as peat-mesh does since 0.9.0-rc.50.
     pub(super) fn rebase(&mut self, at: usize, value: &str) {
         self.counter += 1;

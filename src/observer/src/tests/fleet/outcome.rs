@@ -45,6 +45,10 @@ impl Fleet {
         self.observation.replica_bytes(&key(KEY))
     }
 
+    pub(in crate::tests) fn has_history(&self) -> bool {
+        self.journal.document_head(&org(), &app(), &key(KEY)).unwrap().unwrap().has_history()
+    }
+
     fn stored(&self) -> StoredDocument {
         self.journal.stored_document(&org(), &app(), &key(KEY)).unwrap().unwrap_or_default()
     }

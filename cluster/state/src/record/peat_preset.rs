@@ -1,0 +1,38 @@
+//! The policies of Peat's own collections. (ADR 0062)
+
+use std::sync::LazyLock;
+
+use super::CollectionPolicy;
+
+const MINUTE_MS: u64 = 60_000;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
+
+/// Peat gives some collections a time to live. Others expire only on devices that run its optional timer, so their
+/// documents stay for as long as any device holds them. The version fields are those of Peat's types.
+pub static PEAT_PRESET: LazyLock<Vec<CollectionPolicy>> = LazyLock::new(|| {
+    let policy =
+        |collection: &str, expire_after_ms, expire_unheld, fields: &[&str]| CollectionPolicy {
+            collection: collection.to_owned(),
+            expire_after_ms,
+            expire_unheld,
+            soft_delete: true,
+            version_fields: fields.iter().map(|field| (*field).to_owned()).collect(),
+            ..CollectionPolicy::default()
+        };
+    vec![
+        policy("beacons", Some(HOUR_MS), false, &["timestamp"]),
+        policy("platforms", Some(HOUR_MS), false, &["last_heartbeat", "timestamp"]),
+        policy("node*positions", Some(10 * MINUTE_MS), false, &["timestamp"]),
+        policy("fleet/*/position", Some(HOUR_MS), false, &["timestamp"]),
+        policy("fleet/*/heartbeat", Some(HOUR_MS), false, &["timestamp"]),
+        policy("fleet/*/task-state", Some(HOUR_MS), false, &["timestamp"]),
+        policy("capabilities", None, true, &[]),
+        policy("cells", None, true, &["last_update", "timestamp"]),
+        policy("nodes", None, false, &["last_heartbeat", "last_seen", "timestamp"]),
+        policy("tracks", None, false, &["last_update", "last_seen", "timestamp"]),
+        policy("commands", None, false, &["last_update"]),
+        policy("node*states", None, false, &["timestamp"]),
+        policy("cell*states", None, false, &["timestamp"]),
+        policy("*", None, false, &[]),
+    ]
+});
