@@ -114,6 +114,29 @@ async fn saved_snapshot_is_complete_and_only_the_nodes_own_oldest_are_deleted() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn own_snapshots_give_way_on_a_short_disk_except_the_newest_and_those_that_are_ahead() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = node(folder.path()).await;
+    let handle = node.handle();
+    let backups = folder.path().join("backups");
+    std::fs::create_dir_all(&backups).unwrap();
+    let cluster: String = hex::encode(handle.cluster_id().unwrap()).chars().take(8).collect();
+    let own = |index: u64| format!("peat-{cluster}-{index:020}-{}.snapshot", handle.node_id());
+    let other = format!("peat-{cluster}-{:020}-00000000000000aa.snapshot", 0);
+    for name in [own(0), own(1), own(1_000_000), other.clone()] {
+        std::fs::write(backups.join(name), "x").unwrap();
+    }
+    job(&handle, folder.path(), 20).give_way().unwrap();
+    assert!(backups.join(own(0)).exists());
+
+    let levels = SpaceLevels { backups_bytes: u64::MAX, ..SpaceLevels::default() };
+    Job { levels, ..job(&handle, folder.path(), 20) }.give_way().unwrap();
+    let left = [own(0), own(1), own(1_000_000), other].map(|name| backups.join(name).exists());
+    assert_eq!(left, [false, true, true, true]);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn snapshot_at_the_same_index_is_touched_instead_of_rewritten() {
     let folder = tempfile::tempdir().unwrap();
     let node = node(folder.path()).await;

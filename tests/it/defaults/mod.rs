@@ -4,4 +4,6 @@ mod confirmations;
 mod listings;
 mod local_users;
 mod plaintext;
+mod restores;
 mod revocations;
+mod sinks;

@@ -415,7 +415,9 @@ async fn trimming_respects_the_slowest_sink_and_the_retention_period() {
     assert_eq!(trimmed().await, 30);
     journal.state.lock().unwrap().retention_ms = 0;
     journal.put_sink(any_kind(), false, 2);
-    assert_eq!(trimmed().await, 40, "a disabled sink doesn't block trimming");
+    assert_eq!(trimmed().await, 30, "a halted sink holds its events");
+    journal.state.lock().unwrap().needs_space = true;
+    assert_eq!(trimmed().await, 40, "unless a disk is short of space");
 }
 
 #[tokio::test(start_paused = true)]

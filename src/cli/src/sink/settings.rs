@@ -334,7 +334,7 @@ mod tests {
             ),
             (
                 "--tls=false --compression none --envelope debezium",
-                json!({"Kafka": {"topic": "a", "brokers": "b:1", "compression": "none", "envelope": "debezium"}}),
+                json!({"Kafka": {"topic": "a", "brokers": "b:1", "tls": false, "compression": "none", "envelope": "debezium"}}),
             ),
             ("--file f --rotate-after 1s", json!({"File": {"name": "f", "rotate_ms": 1000}})),
         ] {

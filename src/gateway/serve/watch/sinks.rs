@@ -241,10 +241,10 @@ mod tests {
     }
 
     #[test]
-    fn warnings_are_reported_unless_the_sink_is_paused() {
+    fn warnings_are_reported_even_if_the_sink_is_paused() {
         let cursor = Cursor::default();
         let sinks = [SinkState::Running, SinkState::Paused].map(|state| (state, &cursor, true));
-        assert_eq!(problem(sinks.into_iter(), 0).unwrap().cause, "1 with warnings");
+        assert_eq!(problem(sinks.into_iter(), 0).unwrap().cause, "2 with warnings");
     }
 
     #[test]

@@ -45,12 +45,12 @@ fn no_version_is_lost_to_a_wrong_clock() {
         let mut fleet = fleet(Transport::Snapshot);
         let mut random = SplitMix64::seed_from_u64(seed);
         for step in 0..20 {
-            let device = random.below(3);
+            let device = random.below(3) as usize;
             let value = format!("version {step}");
             if random.below(2) == 0 {
                 fleet.disconnect(device);
             }
-            fleet.recreate_at(device, &value, START_MS + 1000 * random.below(30) as u64);
+            fleet.recreate_at(device, &value, START_MS + 1000 * random.below(30));
             fleet.connect(device);
             fleet.settle();
             assert!(fleet.was_delivered(&value), "seed {seed}: {value}");
@@ -99,7 +99,7 @@ fn erasure_and_expiry_end_the_history_that_a_soft_deletion_has_kept() {
     let mut expired = soft_deleted(Transport::Sync);
     expired.set_policy(|policy| policy.expire_after_ms = Some(1000));
     for mut fleet in [erased, expired] {
-        (0..2).for_each(|_| fleet.pass(Duration::from_secs(60)));
+        (0..3).for_each(|_| fleet.pass(Duration::from_secs(2)));
         assert!(!fleet.has_history());
     }
 }

@@ -239,14 +239,13 @@ fn scim_fails_closed() {
         let nameless =
             api.get("/access/enrollment-tokens?provider=acme:corp").await.expect("a response");
         assert_response(&nameless, 400, "'name' is required");
-        let offboard = |options: &str| {
-            fixture.cli(&format!("offboard sub:ann --provider acme:corp{options}")).json()["enrollment_tokens"].clone()
-        };
-        assert_eq!(
-            (&offboard("")[0]["label"], &offboard("")[0]["revoked"]),
-            (&json!("by ann"), &json!(false))
-        );
-        assert_eq!(offboard(" --revoke-enrollment-tokens")[0]["revoked"], true);
-        assert_eq!(offboard(""), json!([]));
+        fixture.cli("role grant org-auditor sub:ann --org acme --provider acme:corp").json();
+        let offboard = || fixture.cli("offboard sub:ann --provider acme:corp").json();
+        let ended = offboard();
+        let token = &ended["enrollment_tokens"][0];
+        assert_eq!((&token["label"], &token["revoked"]), (&json!("by ann"), &json!(true)));
+        assert_eq!(ended["role_bindings"], 1);
+        assert_eq!(fixture.cli("token list field --org acme").json()[0]["revoked"], true);
+        assert_eq!(offboard()["enrollment_tokens"], json!([]));
     });
 }

@@ -34,15 +34,28 @@ export function offboard(scope: Scope): Act {
         REASON,
       ],
       warnings: async (form) =>
-        (await tokensOf(form)).map(({ label, app_id }) => `The enrollment token “${label}” of ${app_id} will be revoked.`),
+        (await tokensOf(form)).map(
+          ({ label, app_id }) => `The enrollment token “${label}” of ${app_id} will be revoked.`,
+        ),
       command: (form) =>
-        commandLine('offboard', [form.text('name')], { provider: form.text('provider'), ...reasonOption(form) }),
+        commandLine('offboard', [form.text('name')], {
+          provider: form.text('provider'),
+          ...reasonOption(form),
+        }),
     },
     async run(form) {
       const body = personOf(form);
       const options = { body, reason: form.text('reason') };
-      const { sessions, api_tokens, approvals, role_bindings } = await send('post', '/access/offboardings', {}, options);
-      const pending = role_bindings == null ? ' Their enrollment tokens and role bindings remain, because the cluster’s upgrade isn’t finished. Revoke them yourself.' : '';
+      const { sessions, api_tokens, approvals, role_bindings } = await send(
+        'post',
+        '/access/offboardings',
+        {},
+        options,
+      );
+      const pending =
+        role_bindings == null
+          ? ' Their enrollment tokens and role bindings remain, because the cluster’s upgrade isn’t finished. Revoke them yourself.'
+          : '';
       return {
         message: `Offboarded ${body.name}. Sessions: ${sessions}, API tokens: ${api_tokens}, approvals: ${approvals}.${pending}`,
       };

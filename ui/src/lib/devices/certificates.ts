@@ -124,16 +124,29 @@ export function revokeCertificate(
         }),
     },
     async run(form) {
-      const { others, revoked_token, token_devices = [], next_steps = [] } = await send(
+      const {
+        others,
+        revoked_token,
+        token_devices = [],
+        next_steps = [],
+      } = await send(
         'post',
         '/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/revoke',
         { org_id, app_id, node_id },
-        { body: { reason: form.text('reason'), eject, public_key, keep_token: form.flag('keep_token') || undefined } },
+        {
+          body: {
+            reason: form.text('reason'),
+            eject,
+            public_key,
+            keep_token: form.flag('keep_token') || undefined,
+          },
+        },
       );
       const sentences = [
         `Revoked ${withMarks(node_id)}${others ? ` and ${counted(others, 'other')}` : ''}.`,
         revoked_token && 'Its enrollment token is revoked.',
-        token_devices.length && `These devices also enrolled with it: ${token_devices.map(withMarks).join(', ')}.`,
+        token_devices.length &&
+          `These devices also enrolled with it: ${token_devices.map(withMarks).join(', ')}.`,
         ...next_steps.map((step) => `But ${step}.`),
       ];
       return { message: sentences.filter(Boolean).join(' ') };

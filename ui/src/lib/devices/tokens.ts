@@ -62,7 +62,8 @@ export function createToken({ org_id, app_id }: InFormation): Act {
       const lifeMs = form.milliseconds('expires_at');
       const uses = form.integer('max_uses');
       if (uses === 0) throw Problem.ofField('max_uses', 'Enter at least 1, or leave it empty for unlimited.');
-      if (lifeMs === 0) throw Problem.ofField('expires_at', 'Enter a duration, or leave it empty to never expire.');
+      if (lifeMs === 0)
+        throw Problem.ofField('expires_at', 'Enter a duration, or leave it empty to never expire.');
       const { token, value, text } = await issueToken(
         { org_id, app_id },
         {

@@ -232,7 +232,8 @@ export function switchDefaults(formation: InFormation, { policies, revision, pea
       title: `Switch Peat's defaults ${state}`,
       submit: `Switch ${state}`,
       text: "With the defaults, the version fields of Peat's types order versions, and _deleted deletes a document but keeps its history.",
-      command: () => commandLine('formation policy defaults', [formation.app_id, state], { org: formation.org_id }),
+      command: () =>
+        commandLine('formation policy defaults', [formation.app_id, state], { org: formation.org_id }),
     },
     run: () => savePolicies(formation, { policies, peat_defaults: !peat_defaults }, revision),
   };

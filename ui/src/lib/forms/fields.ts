@@ -54,7 +54,8 @@ export function withoutKind(
   values: Values,
   base: Values,
 ): Values {
-  const namesOf = (kind: string): string[] => fieldsOf(new Entered({ ...values, kind })).map(({ name }) => name);
+  const namesOf = (kind: string): string[] =>
+    fieldsOf(new Entered({ ...values, kind })).map(({ name }) => name);
   const shared = namesOf('');
   const own = namesOf(former).filter((name) => !shared.includes(name));
   return { ...values, ...Object.fromEntries(own.map((name) => [name, base[name] ?? ''])) };

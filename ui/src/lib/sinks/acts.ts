@@ -88,7 +88,12 @@ export const DELIVERY_FIELDS: FieldSpec[] = [
     advanced: true,
   },
   { name: 'hash', label: 'Hashed fields', placeholder: 'none', half: true, advanced: true },
-  { name: 'accept_similar_fields', label: 'Deliver fields that only resemble these', kind: 'check', advanced: true },
+  {
+    name: 'accept_similar_fields',
+    label: 'Deliver fields that only resemble these',
+    kind: 'check',
+    advanced: true,
+  },
   { name: 'unwrap_value', label: "Unwrap the JSON in peat-node's documents", kind: 'check', advanced: true },
   ...COMMON_OPTIONS,
 ];

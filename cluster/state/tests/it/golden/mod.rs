@@ -25,6 +25,7 @@ mod recovery_log;
 mod rejections;
 mod relocation;
 mod repairs;
+mod safe_defaults;
 mod samples;
 mod sealing;
 mod skips;
@@ -257,6 +258,7 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
     links::add(samples, fence);
     monitoring::add(samples, fence);
     content::add(samples, fence);
+    safe_defaults::add(samples);
     skips::add(samples, fence);
     recovery::add(samples);
     recovery_log::add(samples, fence);

@@ -231,6 +231,10 @@ impl Journal for MemoryJournal {
         Ok(if extent.last > extent.trimmed { vec![extent] } else { Vec::new() })
     }
 
+    fn needs_space(&self) -> bool {
+        self.state.lock().unwrap().needs_space
+    }
+
     fn retention_ms(&self) -> Result<u64, ReadError> {
         Ok(self.state.lock().unwrap().retention_ms)
     }

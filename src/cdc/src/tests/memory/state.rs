@@ -28,6 +28,7 @@ pub(crate) struct State {
     /// The dead letters, each with its event.
     pub(crate) dead_letters: BTreeMap<u64, (DeadLetter, JournaledEvent)>,
     pub(crate) retention_ms: u64,
+    pub(crate) needs_space: bool,
     /// By how much the cluster's clock is ahead of this machine's, in ms.
     pub(crate) clock_lead_ms: u64,
     pub(crate) clock_gaps: peat_gateway_state::internal::Uptime,

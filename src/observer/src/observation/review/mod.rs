@@ -77,7 +77,8 @@ impl<J: Journal> Observation<J> {
             || query::document_totals(&*view, org, app)?.diverged > 0
         {
             self.store.scan(|document, head| {
-                updated_at = updated_at.max(if head.deleted { 0 } else { head.last_modified });
+                updated_at =
+                    updated_at.max(if head.has_history() { head.last_modified } else { 0 });
                 self.reviews.add(&document, &head, now_ms);
             })?;
         }

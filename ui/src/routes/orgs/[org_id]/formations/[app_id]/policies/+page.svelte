@@ -6,7 +6,14 @@
   import Part from '$lib/components/Part.svelte';
   import Table from '$lib/components/Table.svelte';
   import ApplicationKey from '$lib/formations/ApplicationKey.svelte';
-  import { addPreset, editPolicy, expiryOf, positionFields, removePolicy, switchDefaults } from '$lib/formations/policies';
+  import {
+    addPreset,
+    editPolicy,
+    expiryOf,
+    positionFields,
+    removePolicy,
+    switchDefaults,
+  } from '$lib/formations/policies';
   import ActButton from '$lib/forms/ActButton.svelte';
   import { commandLine } from '$lib/text/shell';
   import { spellOut } from '$lib/text/durations';
@@ -18,7 +25,10 @@
 
 <Loaded source={read('/orgs/{org_id}/formations/{app_id}/policies', params)}>
   {#snippet children(stored)}
-    <Part title="Collection policies" offers={[editPolicy(params, stored), addPreset(params, stored), switchDefaults(params, stored)]}>
+    <Part
+      title="Collection policies"
+      offers={[editPolicy(params, stored), addPreset(params, stored), switchDefaults(params, stored)]}
+    >
       <p class="quiet">
         The first policy that matches a collection applies.
         {#if stored.peat_defaults}Peat's version fields and _deleted apply beneath the policies.{/if}
