@@ -19,6 +19,7 @@ fn the_pages_on_backing_up_restoring_and_recovering_run_as_written() {
         let mut cluster = Cluster::start(3).await;
         let any = cluster.any();
         any.create("/orgs", &json!({ "org_id": "acme", "display_name": "Acme" })).await;
+        cluster.wait_recovery_logs().await;
         cluster.wait_equal().await;
         let bind = format!("127.0.0.1:{}", ports::free());
         let at = |url: String| OperatorShell {

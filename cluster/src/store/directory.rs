@@ -92,7 +92,12 @@ impl Directory {
             |entry: fs::DirEntry| IGNORED.iter().any(|name| entry.file_name() == *name);
         if fs::read_dir(root).is_ok_and(|entries| entries.flatten().all(is_ignored)) {
             // This fails for a volume that belongs to another user, as on Kubernetes. Its owner decides who may read it.
-            if let Err(error) = fs::set_permissions(root, fs::Permissions::from_mode(0o700)) {
+            let private = |found: fs::Metadata| {
+                fs::Permissions::from_mode(found.permissions().mode() & 0o700)
+            };
+            if let Err(error) =
+                fs::metadata(root).and_then(|found| fs::set_permissions(root, private(found)))
+            {
                 tracing::info!(%error, "keeping the permissions of the new data directory");
             }
         }

@@ -49,8 +49,7 @@ impl Issuer {
 
     /// Registers this issuer as an organization's identity provider, and adds the admission rules.
     pub(super) async fn register(&self, cluster: &mut Cluster, org: &str) -> anyhow::Result<()> {
-        let provider =
-            json!({"issuer_url": self.url, "client_id": AUDIENCE, "client_secret": "unused"});
+        let provider = json!({"issuer_url": self.url, "client_id": AUDIENCE, "client_secret": "unused", "used_for": ["devices"]});
         cluster.create(&format!("/orgs/{org}/idps"), &provider.to_string()).await?;
         for number in 1..=RULES {
             let when = json!({"claim": "realm_access.roles", "equals": format!("unit-{number}")});

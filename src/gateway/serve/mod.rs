@@ -158,7 +158,11 @@ where
         node = starting => node.map_err(start_panicked)??,
         () = shutdown.cancelled() => return Ok(()),
     };
-    if let Some(sinks) = config.cdc.file_sink_dir.as_ref().filter(|_| is_new)
+    if let Some(sinks) = config
+        .cdc
+        .file_sink_dir
+        .as_ref()
+        .filter(|sinks| is_new && **sinks != data_dir.join("sinks"))
         && let Err(error) = sink_access::allow(data_dir, sinks)
     {
         tracing::warn!(%error, "failed to let other users reach PEAT_FILE_SINK_DIR; move it out of the data directory");

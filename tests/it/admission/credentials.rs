@@ -13,7 +13,7 @@ pub(super) async fn a_certificate_enrolls_one_device_of_its_holder(fixture: &Fix
     let Some(authority) = TestCa::start().await else { return };
     let [ann, bob] = ["ann", "bob"].map(|name| authority.issue_card(name));
     authority.revoke("bob");
-    let provider = json!({"idp_id": "cards", "kind": "certificate", "authorities_pem": authority.files.read("root.crt")});
+    let provider = json!({"idp_id": "cards", "used_for": ["people", "devices"], "kind": "certificate", "authorities_pem": authority.files.read("root.crt")});
     fixture.api.create("/orgs/acme/idps", &provider).await;
     fixture.rule("create --claim units=pilots --provider cards -o json").json();
     let device = Device::new("tablet");
@@ -62,7 +62,7 @@ pub(super) async fn a_certificate_enrolls_one_device_of_its_holder(fixture: &Fix
 
 pub(super) async fn an_assertion_enrolls_once_however_it_is_encoded(fixture: &Fixture) {
     let Some(saml) = SamlProvider::new() else { return };
-    let provider = json!({"idp_id": "saml", "kind": "saml", "metadata_xml": saml.metadata(), "entity_id": AUDIENCE});
+    let provider = json!({"idp_id": "saml", "used_for": ["people", "devices"], "kind": "saml", "metadata_xml": saml.metadata(), "entity_id": AUDIENCE});
     let provider = fixture.api.create("/orgs/acme/idps", &provider).await;
     fixture.rule("create --claim groups=R&D --claim uid=ann -o json").json();
     let recipient = provider["urls"]["callback"].as_str().expect("an address");

@@ -65,7 +65,11 @@ impl Fixture {
         for app in ["field", "depot"] {
             api.create("/orgs/acme/formations", &json!({"app_id": app})).await;
         }
-        api.create("/orgs/acme/idps", &merged(provider.body(), &json!({"idp_id": "sso"}))).await;
+        api.create(
+            "/orgs/acme/idps",
+            &merged(provider.body(), &json!({"idp_id": "sso", "used_for": ["people", "devices"]})),
+        )
+        .await;
         Self { cluster, api, provider }
     }
 

@@ -37,7 +37,7 @@ const TYPES: &[(&str, &str, &str)] = &[
     (
         "SinkView SinkBody SinkPatch",
         "Sink",
-        "sink_id signing_secret destination_kind keep_credentials",
+        "sink_id signing_secret destination_kind keep_credentials initial_documents accept_similar_fields",
     ),
     ("BindingView BindingBody", "RoleBinding", "binding_id permissions dry_run"),
 ];

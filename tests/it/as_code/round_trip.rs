@@ -166,11 +166,11 @@ fn export_applied_to_an_empty_cluster_exports_the_same_text() {
         target.write("plain.yaml", PLAIN);
         target.run("diff -f plain.yaml").failed(8);
         assert_has(
-            &target.ok("apply -f plain.yaml"),
+            &target.ok("apply -f plain.yaml --yes"),
             &["quotas.max_formations: 3 -> 10", "0 to create, 6 to update"],
         );
         assert_has(&target.ok("apply -f plain.yaml"), &["No changes"]);
-        let output = target.run("apply -f all.yaml --delete-history");
+        let output = target.run("apply -f all.yaml --delete-history --yes");
         assert_has(&output.stdout, &["pending: update history retention of acme"]);
         let unlimited =
             text.replace("history_retention:\n      max_age_ms: 90000", "history_retention: {}");

@@ -272,7 +272,7 @@ fn last_credential_of_a_sink_can_be_removed_but_not_one_that_it_needs() {
         write("credentials: {hash_key: remove}, redact: {hash: [a]}");
         assert_has(&site.run("apply -f acme.yaml").failed(4), &["the sink hashes fields"]);
         write("credentials: {hash_key: remove}");
-        site.ok("apply -f acme.yaml");
+        site.ok("apply -f acme.yaml --yes");
         assert!(!site.ok("export").contains("hash_key"));
     });
 }

@@ -324,7 +324,7 @@ fn every_setting_that_the_api_can_write_survives_an_export() {
             );
         }
         target.write("all.yaml", &text);
-        target.ok("apply -f all.yaml");
+        target.ok("apply -f all.yaml --yes");
         for route in routes {
             let mut found = Vec::new();
             for site in [&source, &target] {

@@ -56,7 +56,8 @@ fn risky_changes_are_named_confirmed_on_a_terminal_and_fatal_on_request() {
         site.ok("diff -f acme.yaml");
 
         site.ok("sink pause out --org acme");
-        assert_has(&site.ok("apply -f acme.yaml"), &["resumes the sink", "applied"]);
+        assert_has(&site.run("apply -f acme.yaml").failed(4), &["add --yes"]);
+        assert_has(&site.ok("apply -f acme.yaml --yes"), &["resumes the sink", "applied"]);
     });
 }
 

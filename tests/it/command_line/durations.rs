@@ -106,10 +106,10 @@ fn changes_that_delete_by_age_are_confirmed_in_words() {
             "version: 1\norganizations:\n- {org_id: acme, history_retention: {max_age_ms: 5m}}";
         std::fs::write(site.operator.folder.join("acme.yaml"), file).unwrap();
         for (line, prompt, result) in [
-            ("org set-retention acme --max-age 6m", "older than 6 minutes", "6 minutes"),
-            ("audit retention --org acme --max-age 36h", "1 day 12 hours", "1 day 12 hours"),
+            ("org set-retention acme --max-age 6m --yes", "older than 6 minutes", "6 minutes"),
+            ("audit retention --org acme --max-age 36h --yes", "1 day 12 hours", "1 day 12 hours"),
             (
-                "formation policy update field units --org acme --expire-after 3m",
+                "formation policy update field units --org acme --expire-after 3m --yes",
                 "units: a document is deleted after 3 minutes",
                 "after 3 minutes",
             ),
@@ -127,6 +127,6 @@ fn changes_that_delete_by_age_are_confirmed_in_words() {
             assert!(output.stderr.contains(prompt), "{line}: {output:?}");
             assert!(output.stdout.contains(result), "{line}: {output:?}");
         }
-        assert_eq!(site.json("audit retention --max-age 60000")["max_age_ms"], 60_000);
+        assert_eq!(site.json("audit retention --max-age 60000ms --yes")["max_age_ms"], 60_000);
     });
 }

@@ -45,7 +45,7 @@ fn chosen_sinks_and_reads_get_plaintext_and_the_state_keeps_ciphertext() {
         // A receiver that has the key could read the dropped field.
         let status = format!("/orgs/acme/sinks/{sink}/status");
         fixture.wait_text(&status, "withheld encoded content of orders:1").await;
-        fixture.ok("sink decode plain --decrypt --records");
+        fixture.ok("sink decode plain --decrypt --records --yes");
         set_key(&fixture, WRONG_KEY);
         fixture.ok("sink seek plain --to snapshot");
         fixture.wait_text(&status, "failed to decrypt orders:1").await;

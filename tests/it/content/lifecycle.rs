@@ -251,7 +251,7 @@ fn soft_deletions_and_ignored_collections_follow_their_policies() {
         fixture.wait_text("/completeness", r#""complete""#).await;
         assert_eq!(fixture.events("noise:new"), [] as [Value; 0]);
 
-        fixture.ok("formation policy remove field noise");
+        fixture.ok("formation policy remove field noise --yes");
         for key in ["noise:stored", "noise:new"] {
             fixture.wait_content(key, &json!({"v": "x"})).await;
         }

@@ -11,6 +11,7 @@ fn a_dangerous_change_needs_yes_and_changes_nothing_without_it() {
         site.operator.run(
             "peat-gateway sink create --org acme --name out --file out --payload state --collection units --drop-field ssn
              peat-gateway formation create gate --org acme --policy strict
+             peat-gateway formation policy update gate other --org acme --version-field at
              peat-gateway formation suspend field --org acme
              peat-gateway cluster settings --session-idle-ms 10m --banner-text RESTRICTED",
         );
@@ -26,7 +27,7 @@ fn a_dangerous_change_needs_yes_and_changes_nothing_without_it() {
                 .to_owned(),
             "peat-gateway org set-retention acme --max-age 1d".to_owned(),
             "peat-gateway audit retention --org acme --max-age 1d".to_owned(),
-            edit("status: Suspended", "status: Active"),
+            edit("status: suspended", "status: active"),
             edit("policy: Strict", "policy: Open"),
             edit("session_idle_ms: 600000", "session_idle_ms: 900000"),
             edit("banner_text: .*", "banner_text: null"),

@@ -10,10 +10,24 @@ fn a_node_without_a_backup_directory_replays_its_recovery_log_or_needs_force() {
     run(async || {
         let mut site = Site::start(1, Vec::new()).await;
         let data = site.cluster.nodes[0].data.clone();
-        let log = format!("{}-recovery", data.display());
-        site.json("certificate issue unit --formation field --derive-key");
+        let log = site.cluster.nodes[0].recovery_dir();
+        site.json("certificate certify unit --formation field");
+        site.cluster.wait_recovery_logs().await;
         site.operator.run("peat-gateway snapshot save today.snapshot");
+        let written = || {
+            Vec::from_iter(
+                crate::support::deliveries::sink_files(&log)
+                    .into_iter()
+                    .filter(|file| file.extension().is_some_and(|one| one == "log"))
+                    .map(|file| fs::metadata(file).unwrap().len()),
+            )
+        };
+        let before = written();
         site.json("certificate revoke unit --formation field --reason lost");
+        wait_for("the record", TIMEOUT, || {
+            std::future::ready((written() > before).then_some(()).ok_or("none"))
+        })
+        .await;
 
         for has_log in [true, false] {
             site.cluster.nodes[0].stop();

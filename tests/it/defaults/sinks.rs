@@ -37,28 +37,22 @@ fn create(site: &Site, sink: &str) {
 fn a_paused_sink_holds_its_events_beyond_the_journals_retention() {
     run(async || {
         let site = Site::start(1, Vec::new()).await;
-        site.operator.run("peat-gateway cluster settings --journal-retention-ms 0 --yes");
+        site.operator.run("peat-gateway cluster settings --journal-retention-ms 0");
         let mut device = site.join("unit", "");
         // A sink that starts after the first change makes the trimmer show that it has run.
         create(&site, "early");
         site.json("sink pause early");
-        write(&site, &mut device, "orders:1", "before").await;
+        write(&site, &mut device, "orders:1", "FIRST").await;
         site.json("sink create --name out --file out --payload state --from-now");
         site.json("sink pause out");
         let days = ["mon", "tue", "wed", "thu", "fri"];
         for day in days {
             write(&site, &mut device, "orders:1", day).await;
         }
-        site.json("sink delete early");
+        site.operator.run("peat-gateway sink delete early --org acme");
         wait_for("a trim", TIMEOUT, || async {
-            let journal = site.cluster.any().get("/orgs/acme/events").await?.body;
-            if journal.contains("\"after\":{\"day\":\"before")
-                || journal.contains("\"value\":\"before")
-            {
-                Err(journal)
-            } else {
-                Ok(())
-            }
+            let journal = site.cluster.any().get("/orgs/acme/journal").await?.body;
+            if journal.contains("FIRST") { Err(journal) } else { Ok(()) }
         })
         .await;
 
@@ -79,7 +73,7 @@ fn a_forced_trim_is_announced_stays_visible_and_loses_no_deletion() {
         write(&site, &mut unit, "orders:gone", "mon").await;
         delivered(&site, "out", "orders:gone").await;
         site.json("sink pause out");
-        site.json("formation delete field --send-deletions --yes");
+        site.operator.run("peat-gateway formation delete field --send-deletions --yes --org acme");
         site.json("formation create field");
         site.operator.run("peat-gateway org update acme --max-journal-bytes 1MiB");
 
@@ -98,7 +92,7 @@ fn a_forced_trim_is_announced_stays_visible_and_loses_no_deletion() {
         let last = all.iter().rfind(|event| event["document_id"] == "orders:gone").unwrap();
         assert_eq!(last["reason"], "formation_deleted");
         site.until("sink status out", |status| status.to_string().contains("--dismiss")).await;
-        site.json("sink backfill out --dismiss");
+        site.operator.run("peat-gateway sink backfill out --dismiss --org acme");
         site.until("sink status out", |status| status["warnings"] == json!([])).await;
     });
 }
@@ -110,15 +104,17 @@ fn a_new_sink_starts_with_the_documents_but_not_those_of_a_deleted_formation() {
         create(&site, "owed");
         site.json("sink pause owed");
         write(&site, &mut site.join("unit", ""), "orders:old", "SECRET").await;
-        site.json("formation delete field --yes");
-        let journal = site.cluster.any().read("/orgs/acme/events").await.to_string();
+        site.operator.run("peat-gateway formation delete field --yes --org acme");
+        let journal = site.cluster.any().read("/orgs/acme/journal").await.to_string();
         assert!(!journal.contains("SECRET"), "{journal}");
 
         site.json("formation create field");
         let mut scout = site.join("scout", "");
         write(&site, &mut scout, "orders:1", "mon").await;
+        // The gateway publishes the device's certificate as a document.
+        site.until("document list field", |all| all.as_array().is_some_and(|all| all.len() == 2)).await;
         let notes = site.cli("sink create --org acme --name new --file new").failed(0);
-        assert!(notes.contains("current documents (1)"), "{notes}");
+        assert!(notes.contains("current documents (2)"), "{notes}");
         site.json("sink create --name earliest --file earliest --from-earliest");
         site.json("sink create --name now --file now --from-now");
         write(&site, &mut scout, "orders:2", "tue").await;
@@ -143,7 +139,7 @@ fn a_file_sink_repairs_a_lost_disk_but_not_what_a_shipper_has_removed() {
         let mut device = site.join("unit", "");
         write(&site, &mut device, "orders:1", "mon").await;
         delivered(&site, "out", "orders:1").await;
-        site.until("sink status out", |status| status["lag_events"] == 0).await;
+        site.until("sink status out", |status| status["behind_events"] == 0).await;
 
         // A worker checks its destination before it delivers, so the next event shows that it has found no loss.
         deliveries::sink_files(&site.cluster.sinks)
@@ -155,7 +151,7 @@ fn a_file_sink_repairs_a_lost_disk_but_not_what_a_shipper_has_removed() {
             BTreeSet::from_iter(all.iter().map(|event| event["document_id"].to_string()))
         };
         assert_eq!(keys(delivered(&site, "out", "orders:2").await).len(), 1);
-        site.until("sink status out", |status| status["lag_events"] == 0).await;
+        site.until("sink status out", |status| status["behind_events"] == 0).await;
 
         fs::remove_dir_all(&site.cluster.sinks).unwrap();
         fs::create_dir(&site.cluster.sinks).unwrap();

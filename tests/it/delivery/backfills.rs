@@ -46,8 +46,8 @@ fn each_reason_for_a_missing_document_is_explained_and_backfilled() {
         let clock = fixture.create_with("--file clock");
         ["units:old", "units:older", "sites:old"].into_iter().for_each(put);
         wait_journal(&fixture, &clock, 3).await;
-        let sink =
-            &fixture.webhook(&receiver, "--payload state --collection units --attempts-max 1");
+        let sink = &fixture
+            .webhook(&receiver, "--payload state --collection units --attempts-max 1 --from-now");
         ["units:new", "sites:new"].into_iter().for_each(put);
         fixture.wait_cursor(sink, 5, 0).await;
         let states =
@@ -68,7 +68,7 @@ fn each_reason_for_a_missing_document_is_explained_and_backfilled() {
                 .contains("widens the filter")
         );
         assert_eq!(explain(&fixture, sink, "sites:new"), "excluded");
-        let printed = fixture.sink(&widen).failed(0);
+        let printed = fixture.sink(&format!("{widen} --yes")).failed(0);
         assert!(printed.contains("('sites')") && printed.contains("sink backfill"), "{printed}");
         assert_eq!(explain(&fixture, sink, "sites:new"), "missing filtered");
         fixture
@@ -129,7 +129,7 @@ fn a_backfill_that_the_filter_would_empty_is_rejected_and_clears_nothing() {
         assert!(fixture.sink(&format!("backfill {sink}")).failed(4).contains("'snapshot'"));
         assert_eq!(explain(&fixture, sink, "units:old"), "missing started_later");
 
-        let sink = &fixture.create_with("--file narrowed");
+        let sink = &fixture.create_with("--file narrowed --from-now");
         fixture.pause(sink).await;
         fixture.any.create(&format!("/orgs/acme/sinks/{sink}/backfill"), &json!({})).await;
         fixture.sink(&format!("update {sink} --kind change")).json();
@@ -147,8 +147,9 @@ fn changed_fields_cause_a_warning_and_new_event_ids() {
         let [device] = start_devices(&fixture, "north").await;
         write(&device, "people:1", &json!({ "name": "a", "phone": "555", "ssn": "111" }));
         fixture.wait_cursor(sink, 1, 0).await;
-        let error =
-            fixture.sink(&format!("update {sink} --drop-field phone --fail-on-warning")).failed(4);
+        let error = fixture
+            .sink(&format!("update {sink} --remove-drop-field ssn --fail-on-warning"))
+            .failed(4);
         assert!(error.contains("exposes the field 'ssn'"), "{error}");
 
         for (options, exposed, expected) in [
@@ -157,7 +158,7 @@ fn changed_fields_cause_a_warning_and_new_event_ids() {
             ("--add-keep-field ssn", "'ssn'", json!({ "phone": "555", "ssn": "111" })),
             ("--remove-keep-field phone", "", json!({ "ssn": "111" })),
         ] {
-            let printed = fixture.sink(&format!("update {sink} {options}")).failed(0);
+            let printed = fixture.sink(&format!("update {sink} {options} --yes")).failed(0);
             assert_eq!(printed.contains("warning"), !exposed.is_empty(), "{options}: {printed}");
             assert!(
                 printed.contains(exposed) && printed.contains("sink backfill"),

@@ -114,7 +114,7 @@ fn an_erasure_reaches_every_copy_or_names_its_sink() {
             .change(&sinks["rehomed"], &format!("--postgres {other_url} --schema rehomed"))
             .await;
         fixture.sink("delete deleted").failed(0);
-        fixture.create_with("--name later --file later");
+        fixture.create_with("--name later --file later --from-now");
         for name in ["paused", "skipping"] {
             fixture.pause(&sinks[name]).await;
             fixture.sink(&format!("update {name} --collection units")).json();
@@ -201,12 +201,7 @@ fn a_deletion_beyond_the_filter_goes_only_where_the_document_has_certainly_been(
         fixture.erase("people:trimmed").await;
         let node = fixture.cluster.nodes[0].url();
         cli::run(&["formation", "delete", "field", "--org", "acme", "--url", &node]).failed(0);
-        fixture.any.patch("/cluster/settings", &json!({ "journal_retention_ms": 0 })).await;
-        wait_for("the journal to be trimmed", TIMEOUT, || async {
-            let left = fixture.any.journal("acme").await.len();
-            if left == 0 { Ok(()) } else { Err(left) }
-        })
-        .await;
+        fixture.force_trim().await;
         fixture.sink("resume hook").json();
         wait_delivered(&fixture, sink).await;
         let events = receiver.events();

@@ -19,10 +19,22 @@ impl Fixture {
         warnings(&self.until(sink, "status", is_wanted).await)
     }
 
+    /// Empties the journal, although halted sinks hold its events.
+    pub(super) async fn force_trim(&self) {
+        let quota = |bytes: u64| json!({ "quotas": { "max_journal_bytes": bytes } });
+        self.any.patch("/orgs/acme", &quota(0)).await;
+        crate::support::wait_for("the journal to be trimmed", super::TIMEOUT, || async {
+            let journal = self.any.get_json("/orgs/acme/journal").await?;
+            if journal == json!([]) { Ok(()) } else { Err(journal.to_string()) }
+        })
+        .await;
+        self.any.patch("/orgs/acme", &quota(4 << 30)).await;
+    }
+
     /// Updates a sink, and waits until the worker with the earlier settings has stopped.
     pub(super) async fn change(&self, sink: &str, options: &str) {
         self.pause(sink).await;
-        self.sink(&format!("update {sink} {options}")).json();
+        self.sink(&format!("update {sink} {options} --yes")).json();
         self.sink(&format!("resume {sink}")).json();
     }
 }
@@ -37,7 +49,7 @@ fn a_backfill_continues_after_a_chunk_that_is_entirely_rejected() {
         (0..1001).for_each(|number| fixture.field.put(&format!("sensors:-{number}"), "poison"));
         fixture.write(20, 1);
         fixture.wait_cursor(sink, 1021, 0).await;
-        fixture.sink(&format!("update {sink} --collection sensors --backfill")).json();
+        fixture.sink(&format!("update {sink} --collection sensors --backfill --yes")).json();
         fixture.until(sink, "coverage", |coverage| coverage["backfills"] == json!([])).await;
         fixture.wait_cursor(sink, 1021, 1001).await;
         assert!(receiver.events().len() >= 20);

@@ -81,7 +81,7 @@ fn a_rejected_token_is_replaced_and_has_its_audience_and_extensions() {
         let login =
             fixture.file("login", &json!({ "user": "sink", "password": "secret" }).to_string());
         let create = format!(
-            "--kafka changes --brokers {broker} --oauth-token-url {issuer} --credentials-file {login} --payload state \
+            "--kafka changes --brokers {broker} --tls=false --oauth-token-url {issuer} --credentials-file {login} --payload state \
              --oauth-audience api://kafka --oauth-extension logicalCluster=lkc-1 --oauth-extension identityPoolId=pool-1"
         );
         assert!(

@@ -127,7 +127,7 @@ fn file_sinks_write_the_same_layout_and_delete_only_their_own_expired_files() {
         for (sink, name) in [(&partitioned, "parts"), (&plain, "plain")] {
             let folder = files.path().join("acme").join(name);
             fs::write(folder.join("notes.txt"), "").expect("another file");
-            fixture.sink(&format!("update {sink} --retention 1s")).json();
+            fixture.sink(&format!("update {sink} --retention 1s --yes")).json();
             wait_for("the files to expire", TIMEOUT, || {
                 let names: Vec<_> = fs::read_dir(&folder)
                     .expect("the folder")
@@ -139,7 +139,7 @@ fn file_sinks_write_the_same_layout_and_delete_only_their_own_expired_files() {
             .await;
             fixture.sink(&format!("update {sink} --retention 0s")).json();
         }
-        let slow = fixture.create_with("--file later --partitioned --rotate-after 15m");
+        let slow = fixture.create_with("--file later --partitioned --rotate-after 15m --from-now");
         fixture.write(1, 2);
         fixture.wait_cursor(&slow, 6, 0).await;
         fixture.field.put("sensors:1", 2);

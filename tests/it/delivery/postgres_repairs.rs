@@ -263,6 +263,12 @@ fn rows_of_an_earlier_organization_are_overwritten_or_reported_and_its_own_rows_
         }
         targets.iter().for_each(|target| target.command(&fixture, "verify --repair"));
         for target in &targets {
+            fixture
+                .until(&target.id, "status", |status| {
+                    !status["warnings"].to_string().contains(": 3.")
+                })
+                .await;
+            fixture.sink(&format!("backfill {} --dismiss", target.id)).failed(0);
             fixture.until(&target.id, "status", |status| status["warnings"][0].is_null()).await;
             assert_eq!(target.sql("SELECT count(*) FROM documents WHERE deleted"), "3\n");
             target.repairs(&fixture, 1).await;

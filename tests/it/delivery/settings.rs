@@ -57,7 +57,10 @@ fn contradictory_settings_are_rejected(fixture: &Fixture) {
     let hashing = fixture.sink(&format!("update {id} --hash-field c --hash-field d")).json();
     assert_eq!(hashing["redact"], json!({ "drop": ["a", "b"], "hash": ["c", "d"] }));
     assert_eq!(fixture.sink(&format!("credentials {id}")).json()["fields"], json!(["hash_key"]));
-    assert_eq!(fixture.sink(&format!("update {id} --clear-redaction")).json().get("redact"), None);
+    assert_eq!(
+        fixture.sink(&format!("update {id} --clear-redaction --yes")).json().get("redact"),
+        None
+    );
     assert_eq!(fixture.sink(&format!("delete {id}")).code, 0);
 
     let debezium =

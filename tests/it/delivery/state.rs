@@ -148,13 +148,7 @@ async fn start_late(fixture: &Fixture, trims_journal: bool) -> [(String, Receive
         write_version(fixture, &device, version).await;
     }
     if trims_journal {
-        fixture.any.patch("/cluster/settings", &json!({ "journal_retention_ms": 0 })).await;
-        wait_for("the journal to be trimmed", TIMEOUT, || async {
-            let journal = fixture.any.get_json("/orgs/acme/journal").await?;
-            if journal == json!([]) { Ok(()) } else { Err(journal.to_string()) }
-        })
-        .await;
-        fixture.any.patch("/cluster/settings", &json!({ "journal_retention_ms": 3_600_000 })).await;
+        fixture.force_trim().await;
     }
     write_version(fixture, &device, 4).await;
     fixture.sink(&format!("update {updated_sink} --payload state")).json();

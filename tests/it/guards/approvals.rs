@@ -13,8 +13,8 @@ fn a_dangerous_change_needs_a_permission_and_an_approval_that_shows_all_of_it() 
         site.receives(&mut site.join("truck", ""), "orders:1").await;
         let redacting = sink(&site, "--name redacting --file out --drop-field payload.ssn");
         let decrypting = sink(&site, "--name decrypting --webhook http://127.0.0.1:9/old");
-        site.json("sink decode redacting --records");
-        site.json("sink decode decrypting --decrypt");
+        site.json("sink decode redacting --records --yes");
+        site.json("sink decode decrypting --decrypt --yes");
         let operator = token(&site, "org-operator").await;
         ok(&site, "PUT /orgs/acme/history/retention", json!({ "max_age_ms": 86_400_000 })).await;
         ok(&site, "PUT /orgs/acme/two-person-rule", json!({ "enabled": true })).await;

@@ -52,7 +52,7 @@ fn a_quote_needs_the_permission_to_read_documents_and_ends_with_an_erasure() {
         let sinks = ["plain", "sealed"].map(|name| {
             sink(&site, &format!("--name {name} --collection {name} --webhook {url} --payload state --attempts-max 1"))
         });
-        site.json("sink decode sealed --decrypt");
+        site.json("sink decode sealed --decrypt --yes");
         site.json(&format!("notifier set ops --webhook {url}/{URL_SECRET} --delay 0s"));
         let mut device = site.join("truck", "");
         device.write("plain:1", CONTENT);

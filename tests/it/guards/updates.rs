@@ -14,7 +14,7 @@ fn an_update_changes_only_what_it_names() {
         site.json("sink create --name out --file out");
         for (create, update, pointer, value) in [
             (
-                "formation policy set field tracks --expire-after 1d --version-field at",
+                "formation policy set field tracks --expire-after 1d --version-field at --yes",
                 "formation policy update field tracks --keep-versions 1h",
                 "/policies/0/keep_versions_ms",
                 json!(3_600_000),
@@ -26,8 +26,8 @@ fn an_update_changes_only_what_it_names() {
                 json!(8),
             ),
             (
-                "sink decode out --records",
-                "sink decode out --decrypt --merge",
+                "sink decode out --records --yes",
+                "sink decode out --decrypt --merge --yes",
                 "/decrypt",
                 json!(true),
             ),
@@ -59,7 +59,7 @@ fn an_update_changes_only_what_it_names() {
         );
         assert!(site.cli("sink get out --org acme").stdout.contains("decoding.decrypt"));
 
-        let unset = site.json("formation policy update field tracks --unset keep-versions");
+        let unset = site.json("formation policy update field tracks --unset keep-versions --yes");
         assert!(
             unset["policies"][0]["keep_versions_ms"].is_null()
                 && unset.to_string().contains("86400000")

@@ -102,7 +102,7 @@ fn retention_frees_space_and_loses_no_content_and_no_offline_change() {
         assert_invalid_settings_are_rejected(&api).await;
         assert!(org(&fixture, "set-retention acme").failed(2).contains("--max-age"));
         // Changing the setting starts a measurement, and this age deletes nothing.
-        let set = org(&fixture, "set-retention acme --max-age 1y -o json").json();
+        let set = org(&fixture, "set-retention acme --max-age 1y --yes -o json").json();
         assert_eq!(set["retention"], json!({"max_age_ms": 365 * 86_400_000_u64}));
         let stored_bytes = fixture.document(KEY).await["bytes"].as_u64();
         let before =

@@ -85,7 +85,12 @@ fn a_snapshot_shows_its_progress_and_resumes_after_its_connection_breaks() {
         let api = cluster.api(BEHIND - 1);
         let sender = &cluster.nodes[leader - 1];
         wait_for("the status to show the transfer", TIMEOUT, || async {
-            let status = cli::run(&["cluster", "status", "--url", &sender.url()]).stdout;
+            let mut status = crate::support::cluster::command();
+            status.args(["cluster", "status", "--url", &sender.url()]);
+            status
+                .env("PEAT_ADMIN_TOKEN", crate::support::cluster::ADMIN_TOKEN)
+                .env("PEAT_ALLOW_PLAIN_HTTP", "true");
+            let status = cli::finish(status).stdout;
             if status.contains("receiving_snapshot") && status.contains("%)") {
                 Ok(())
             } else {

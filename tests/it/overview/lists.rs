@@ -60,7 +60,8 @@ pub(super) async fn sinks_are_sorted_by_lag(fixture: &Fixture) {
     let mut sinks = Vec::new();
     // The IDs and names sort in the opposite order, so a constant lag would fail.
     for name in ["sort-backlog", "sort-current"] {
-        let body = json!({ "name": name, "sink_type": { "File": { "name": name } } });
+        let body =
+            json!({ "name": name, "sink_type": { "File": { "name": name } }, "start": "now" });
         let id = text(&fixture.any.create("/orgs/acme/sinks", &body).await, "sink_id");
         sinks.push(format!("/orgs/acme/sinks/{id}"));
     }

@@ -49,6 +49,7 @@ fn a_backup_restores_with_the_replica_while_the_first_region_is_down() {
         let kms = Arc::new(kms);
         let mut site = Site::start(1, region(&kms, &key, "us-east-1").await).await;
         let credentials = site.json("formation credentials field")["credentials"].clone();
+        site.cluster.wait_recovery_logs().await;
         site.operator.run("peat-gateway snapshot save today.snapshot");
         site.cluster.nodes[0].kill();
 

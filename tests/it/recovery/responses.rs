@@ -20,6 +20,14 @@ async fn restore(site: &mut Site, directory: &str) {
     site.cluster.wait_ready().await;
 }
 
+/// Like [`restore`], if the recovery log was lost too.
+async fn restore_without_log(site: &mut Site, directory: &str) {
+    site.cluster.wait_recovery_logs().await;
+    site.cluster.nodes[0].kill();
+    fs::remove_dir_all(site.cluster.nodes[0].recovery_dir()).expect("the log is deleted");
+    restore(site, directory).await;
+}
+
 async fn wait_problem(site: &Site, kind: &str, is_present: bool) {
     wait_for(kind, TIMEOUT, || {
         let problems = site.cli("problems -o json").stdout;
@@ -86,6 +94,8 @@ fn a_restore_replays_the_recovery_log_or_stays_held() {
         restore(&mut site, "replayed").await;
         assert_eq!(site.json("certificate get lost --formation field")["revoked"], true);
         assert_eq!(shared_key(&site), secret);
+        // No delivery has started that could confirm the stop.
+        site.operator.run("peat-gateway org move start acme moved.snapshot --yes; peat-gateway org move cancel acme");
         site.operator.run("peat-gateway cluster release --yes");
         site.json("certificate confirm steady --formation field");
         let mut steady = site.join("steady", "");
@@ -113,13 +123,10 @@ fn without_a_log_a_restore_keeps_the_new_secret_from_a_lost_device() {
         site.json("formation rotate field --yes");
         site.operator.run("peat-gateway snapshot save night.snapshot");
 
-        restore(&mut site, "restored").await;
-        assert!(site.cli("cluster status").stdout.contains("acme/field"));
-        assert!(site.cli("cluster release --yes").failed(4).contains("acme/field"));
-        // No delivery has started that could confirm the stop.
-        site.operator.run("peat-gateway org move start acme moved.snapshot --yes; peat-gateway org move cancel acme");
+        restore_without_log(&mut site, "restored").await;
+        assert!(site.cli("cluster release --yes").failed(4).contains("rotations"));
         site.json("formation rotate field --finish --yes");
-        site.operator.run("peat-gateway cluster release --yes");
+        site.operator.run("peat-gateway cluster release --force --yes");
         wait_problem(&site, "restored_rotation", true).await;
 
         let secret = |name: &str| {
@@ -153,9 +160,10 @@ fn a_revocation_is_relearned_although_its_document_is_ignored_or_over_the_quota(
             ("ignored", "formation policy set field revocations --ignore --yes --org acme"),
             ("full", "org update acme --max-documents-per-formation 1"),
         ] {
-            restore(&mut site, directory).await;
-            site.operator
-                .run(&format!("peat-gateway {obstacle}; peat-gateway cluster release --yes"));
+            restore_without_log(&mut site, directory).await;
+            site.operator.run(&format!(
+                "peat-gateway {obstacle}; peat-gateway cluster release --force --yes"
+            ));
             let _steady = site.join("steady", "");
             site.until("certificate get lost --formation field", |one| one["revoked"] == true)
                 .await;

@@ -134,7 +134,8 @@ impl RecordedCluster {
         let settings = json!({"certificate_validity_ms": 25_000, "shares_secret": true});
         let api = self.cluster.any();
         api.patch("/orgs/acme/formations/field", &json!({ "enrollment": settings })).await;
-        let created = self.run_ok("token create field --org acme --label drones").await;
+        let created =
+            self.run_ok("token create field --org acme --label drones --uses unlimited").await;
         let token = string(&created["token"]);
         let secret = token.rsplit('_').next().expect("the token's last part");
         let canary = Canary::unstored("an enrollment token", secret);
@@ -149,7 +150,7 @@ impl RecordedCluster {
             self.device_request("enroll", &device.request("acme/field", Some(&token))).await;
         let certificate = string(&enrolled["certificate"]);
         self.device_request("renew", &device.renewal("acme/field", &certificate)).await;
-        self.run_ok(&format!("certificate revoke drone {FORMATION} --reason lost --eject")).await;
+        self.run_ok(&format!("certificate revoke drone {FORMATION} --reason lost --eject --keep-token")).await;
         self.run_ok("formation update field --org acme --valid-for 30").await;
     }
 

@@ -73,7 +73,9 @@ async fn rejected_sinks(http: &str) -> [(&'static str, String); 6] {
         ("webhook", format!("--webhook {url}")),
         (
             "token",
-            format!("--kafka changes --brokers {http} --payload state --oauth-token-url {url}"),
+            format!(
+                "--kafka changes --brokers {http} --payload state --tls=false --oauth-token-url {url}"
+            ),
         ),
         ("bucket", format!("--s3 s3://lake/peat --s3-endpoint http://{http} --rotate-after 1s")),
         ("redis", format!("--redis redis://{redis} --stream changes")),

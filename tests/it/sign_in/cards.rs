@@ -57,6 +57,8 @@ fn a_client_certificate_from_the_providers_ca_signs_its_holder_in() {
         assert_response(&ann.send(&for_scripts).await, 201, "token");
 
         // A device can also authenticate to its organization's providers with the TLS handshake's certificate.
+        let mut body = body;
+        body["used_for"] = json!(["devices"]);
         for (path, body) in [
             ("", json!({"org_id": "acme", "display_name": "Acme"})),
             ("/acme/formations", json!({"app_id": "field"})),

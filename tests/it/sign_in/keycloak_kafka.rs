@@ -53,8 +53,10 @@ pub(super) async fn run(keycloak: &Keycloak, cluster: &Cluster) {
     let create = |secret: &str| {
         std::fs::write(&file, json!({ "user": "sink", "password": secret }).to_string())
             .expect("the credentials");
-        let options =
-            format!("--oauth-token-url {endpoints}/token --credentials-file {}", file.display());
+        let options = format!(
+            "--tls=false --oauth-token-url {endpoints}/token --credentials-file {}",
+            file.display()
+        );
         sink(&format!(
             "create --name tokens --kafka changes --brokers 127.0.0.1:{secured} {options} --payload state --test"
         ))

@@ -20,7 +20,7 @@ fn unsigned_enrollment_is_opt_in_limited_and_audited_and_old_fields_are_present(
         let url = cluster.nodes[0].url();
         let gateway = |line: &str| cli::run(&line.split(' ').chain(["--url", &url]).collect::<Vec<_>>());
         take_over(&api).await;
-        let token = api.create("/orgs/acme/tokens", &json!({"app_id": "field", "label": "a"})).await;
+        let token = api.create("/orgs/acme/tokens", &json!({"app_id": "field", "label": "a", "max_uses": 0})).await;
         let id = token["token_id"].as_str().unwrap();
         let secret = token["token"].as_str().unwrap();
         let device = Device::new("old");

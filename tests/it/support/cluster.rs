@@ -191,6 +191,22 @@ impl Cluster {
         self.leader().await;
     }
 
+    /// Waits until every node has written its recovery log to the default place, so that a backup expects one.
+    pub async fn wait_recovery_logs(&self) {
+        for node in &self.nodes {
+            wait_for("the recovery log", READY_TIMEOUT, || {
+                let files = std::fs::read_dir(node.recovery_dir().join(".recovery"));
+                let is_log = |file: std::fs::DirEntry| {
+                    file.path().extension().is_some_and(|one| one == "log")
+                };
+                std::future::ready(
+                    files.into_iter().flatten().flatten().any(is_log).then_some(()).ok_or("none"),
+                )
+            })
+            .await;
+        }
+    }
+
     /// Returns a client for one node, by zero-based position.
     pub fn api(&self, position: usize) -> Api {
         Api::new(vec![self.nodes[position].url()])
@@ -265,6 +281,11 @@ impl NodeProcess {
         self.process
             .start(command.arg("serve").envs(&self.environment))
             .expect("the gateway starts");
+    }
+
+    /// Returns where the node keeps its recovery log if it has no backup directory.
+    pub fn recovery_dir(&self) -> PathBuf {
+        format!("{}-recovery", self.data.display()).into()
     }
 
     /// Whether the test has started the node and not yet collected its exit. A crashed node still counts.

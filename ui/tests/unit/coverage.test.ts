@@ -6,7 +6,7 @@ const NOT_FOR_PAGES = {
   'part of /problems': /^\/cluster\/health$/,
   probes: /^\/(livez|readyz|metrics)$/,
   'done by /enrollments/decisions': /\/deny$/,
-  'the command line': /^\/cluster\/(diagnostics|import|clock\/\w+)$|\/gateway$/,
+  'the command line': /^\/cluster\/(diagnostics|import|clock\/\w+)$|\/(gateway|deletions)$/,
   'consumers of events': /^\/schemas\/\{name\}$/,
   devices: /\/(enroll|renew|token|device-code)(\/|$)/,
   'redirects of a sign-in': /^\/session\/.+\{provider\}/,

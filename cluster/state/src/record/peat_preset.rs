@@ -2,7 +2,8 @@
 
 use std::sync::LazyLock;
 
-use super::CollectionPolicy;
+use super::{CollectionPolicies, CollectionPolicy};
+use crate::ids::DocumentKey;
 
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
@@ -36,3 +37,12 @@ pub static PEAT_PRESET: LazyLock<Vec<CollectionPolicy>> = LazyLock::new(|| {
         policy("*", None, false, &[]),
     ]
 });
+
+impl CollectionPolicies {
+    /// Returns the version fields that apply to a document where those of its policy decide nothing.
+    pub fn default_version_fields(&self, document: &DocumentKey) -> &'static [String] {
+        let mut preset = PEAT_PRESET.iter().take_while(|_| self.has_peat_defaults());
+        let policy = preset.find(|policy| policy.matches(document.collection()));
+        policy.map_or(&[], |policy| &policy.version_fields)
+    }
+}

@@ -2,7 +2,6 @@
 
 use minicbor::{Decode, Encode};
 
-use super::PEAT_PRESET;
 use crate::ids::DocumentKey;
 
 /// Maximum number of policies per formation.
@@ -165,7 +164,7 @@ pub struct CollectionPolicies {
     /// Unix time in ms of that command.
     #[n(2)]
     pub changed_at: u64,
-    /// `Some(true)` if the version fields of [`PEAT_PRESET`] and `_deleted` apply beneath the policies. Nobody has
+    /// `Some(true)` if the version fields of [`super::PEAT_PRESET`] and `_deleted` apply beneath the policies. Nobody has
     /// vouched for them, so they never destroy or hide a version. Since version 12.
     #[n(3)]
     pub peat_defaults: Option<bool>,
@@ -180,13 +179,6 @@ impl CollectionPolicies {
     /// Whether Peat's defaults apply beneath the policies.
     pub fn has_peat_defaults(&self) -> bool {
         self.peat_defaults == Some(true)
-    }
-
-    /// Returns the version fields that apply to a document where those of its policy decide nothing.
-    pub fn default_version_fields(&self, document: &DocumentKey) -> &'static [String] {
-        let mut preset = PEAT_PRESET.iter().take_while(|_| self.has_peat_defaults());
-        let policy = preset.find(|policy| policy.matches(document.collection()));
-        policy.map_or(&[], |policy| &policy.version_fields)
     }
 }
 

@@ -88,7 +88,8 @@ fn documents(cluster: &Cluster, org_id: &str) -> usize {
 fn steps_remove_exactly_the_rows_that_one_entry_did() {
     for delete in [make::delete_organization("acme"), make::delete_formation("acme", "alpha")] {
         let mut old = populated(DELETION_STEPS_FROM - 1);
-        let mut new = populated(VERSION);
+        // Later versions store further rows, which the old one can't have.
+        let mut new = populated(peat_gateway_state::internal::SAFE_DEFAULTS_FROM - 1);
         old.done(delete.clone());
         assert!(!is_deleting(&old));
         assert!(send_bounded(&mut new, delete));

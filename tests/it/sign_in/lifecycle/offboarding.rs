@@ -84,7 +84,7 @@ async fn offboarding_revokes_everything_that_one_person_holds(fixture: &Fixture)
     let revoked = fixture.cli("offboard Ann@Example.com --provider acme:corp").json();
     assert_eq!(
         revoked,
-        json!({"sessions": 1, "api_tokens": 3, "approvals": 1, "enrollment_tokens": []})
+        json!({"sessions": 1, "api_tokens": 3, "approvals": 1, "enrollment_tokens": [], "revoked_enrollment_tokens": 0, "role_bindings": 0})
     );
     fixture.assert_audited("offboard_person", "Ann@Example.com").await;
     assert_response(&fixture.corp_access_token(&access_token).await, 401, "offboarded");

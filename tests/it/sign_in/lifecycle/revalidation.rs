@@ -23,6 +23,8 @@ fn sessions_streams_and_api_tokens_follow_the_provider_on_every_node() {
         let tokens: Vec<_> = created.await.iter().map(|made| field(made, "secret")).collect();
         let token = &tokens[0];
         let derived = field(&new_token(&apis[1], token, "derived").await, "secret");
+        // The log's signing key counts too.
+        fixture.cluster.wait_recovery_logs().await;
         let in_use = apis[0].read("/cluster/keys/in-use").await;
         let secrets: u64 = in_use.as_object().unwrap().values().filter_map(Value::as_u64).sum();
         assert!(secrets >= 3, "a key rotation covers two client secrets and the session: {in_use}");

@@ -70,7 +70,7 @@ impl Site {
         for (id, path) in VENDORS {
             let provider = json!({
                 "idp_id": id, "issuer_url": format!("{base}{path}"),
-                "client_id": "gateway", "client_secret": CLIENT_SECRET,
+                "client_id": "gateway", "client_secret": CLIENT_SECRET, "used_for": ["people", "devices"],
             });
             api.create("/orgs/acme/idps", &provider).await;
         }

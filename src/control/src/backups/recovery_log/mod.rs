@@ -32,7 +32,7 @@ use peat_gateway_state::command::Extension;
 use peat_gateway_state::internal::{ChangeRecovery, is_held, restore_state};
 use peat_gateway_state::{Actor, Envelope};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, sleep_until, timeout, timeout_at};
 
 pub(crate) use self::plan::Purpose;
 pub(crate) use self::replay::Replayer;
@@ -209,8 +209,11 @@ async fn keep_written(
     mut found: watch::Receiver<Destination>,
     reporter: &Reporter,
 ) {
+    // A backup from before the leader's first write expects no log.
+    let deadline = tokio::time::Instant::now() + FOLLOWER_DELAY;
+    timeout_at(deadline, wait_for_leader(store)).await.ok();
     if store.leader() != Some(store.node_id()) {
-        sleep(FOLLOWER_DELAY).await;
+        sleep_until(deadline).await;
     }
     let path = writer.destination().display().to_string();
     let failed = |cause: &dyn std::fmt::Display| {
