@@ -17,6 +17,7 @@ pub struct KafkaSink {
     /// Whether to connect to the brokers over TLS. Implied if the credentials include certificates. SASL PLAIN and
     /// OAuth send a credential as it is, so they work without TLS only if this is explicitly false.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub tls: Option<bool>,
     /// The SASL mechanism used to authenticate with the `user` and `password` from the credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
