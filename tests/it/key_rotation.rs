@@ -17,6 +17,8 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 const NEW_KEK: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
 /// Number of formations whose genesis is rewrapped.
 const FORMATIONS: usize = 60;
+/// Each genesis, and the key that signs the recovery log.
+const SECRETS: usize = FORMATIONS + 1;
 
 /// Performs a rolling restart, applying `change` to each node.
 async fn rolling_restart(
@@ -143,7 +145,7 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         let early = (cluster.leader().await + 1) % 3;
         let begun =
             run(&urls, &["keys", "rotate", "--rate", "5", "--no-wait", "-o", "json"]).json();
-        assert_eq!(begun["total"], FORMATIONS);
+        assert_eq!(begun["total"], SECRETS);
         cluster.wait_equal().await;
         cluster.nodes[early].stop();
         cluster.nodes[early].unset("PEAT_KEK_PREVIOUS");
@@ -166,7 +168,7 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         let after = wait_for("the next leader to resume", TIMEOUT, || async {
             let left = Api::new(vec![cluster.nodes[(leader + 1) % 3].url()]);
             let now = rewrap(&left).await?;
-            let done = now["rewrapped"].as_u64() == Some(FORMATIONS as u64);
+            let done = now["rewrapped"].as_u64() == Some(SECRETS as u64);
             if done { Ok(now) } else { Err(now.to_string()) }
         })
         .await;
@@ -180,12 +182,12 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
             if now["state"] == "finished" { Ok(now) } else { Err(now.to_string()) }
         })
         .await;
-        assert_eq!((&finished["failed"], &finished["rewrapped"]), (&json!(0), &json!(FORMATIONS)));
+        assert_eq!((&finished["failed"], &finished["rewrapped"]), (&json!(0), &json!(SECRETS)));
         readers.stop().await;
         let in_use = any.read("/cluster/keys/in-use").await;
         let sealing = any.read("/cluster/keys").await["sealing"].clone();
         assert_ne!(sealing, before["sealing"]);
-        assert_eq!(in_use, json!({ sealing.as_str().expect("a name"): FORMATIONS + 1 }));
+        assert_eq!(in_use, json!({ sealing.as_str().expect("a name"): SECRETS + 1 }));
 
         // Nothing needs the old key any more, and a node with only the old key refuses to start.
         rolling_restart(&mut cluster, |node| node.unset("PEAT_KEK_PREVIOUS")).await;
@@ -215,6 +217,7 @@ fn secrets_move_between_providers_and_each_previous_one_can_be_removed() {
         cluster.nodes[0].set("PEAT_KEY_PROVIDER", "plaintext");
         cluster.start_all();
         cluster.wait_ready().await;
+        cluster.wait_recovery_logs().await;
         let api = cluster.any();
         api.create("/orgs", &json!({ "org_id": "acme", "display_name": "Acme" })).await;
         api.create("/orgs/acme/formations", &json!({ "app_id": "alpha" })).await;
@@ -267,7 +270,7 @@ fn secrets_move_between_providers_and_each_previous_one_can_be_removed() {
                 run(&format!("http://127.0.0.1:{}", support::ports::free()), &["migrate-keys"]);
             assert!(stopped.failed(6).contains("needs a running gateway"));
             let planned = run(&url, &["migrate-keys", "--dry-run"]);
-            assert!(planned.stdout.starts_with("1 secret would be"), "{planned:?}");
+            assert!(planned.stdout.starts_with("2 secrets would be"), "{planned:?}");
             let moved = run(&url, &["migrate-keys"]);
             assert!(moved.stdout.contains("finished"), "{moved:?}");
             let sealing = api.read("/cluster/keys").await["sealing"].clone();

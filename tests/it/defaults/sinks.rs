@@ -112,7 +112,8 @@ fn a_new_sink_starts_with_the_documents_but_not_those_of_a_deleted_formation() {
         let mut scout = site.join("scout", "");
         write(&site, &mut scout, "orders:1", "mon").await;
         // The gateway publishes the device's certificate as a document.
-        site.until("document list field", |all| all.as_array().is_some_and(|all| all.len() == 2)).await;
+        site.until("document list field", |all| all.as_array().is_some_and(|all| all.len() == 2))
+            .await;
         let notes = site.cli("sink create --org acme --name new --file new").failed(0);
         assert!(notes.contains("current documents (2)"), "{notes}");
         site.json("sink create --name earliest --file earliest --from-earliest");

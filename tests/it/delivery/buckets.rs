@@ -117,7 +117,7 @@ fn a_backfill_neither_waits_for_the_interval_nor_stops_at_a_denied_folder() {
         (0..1001).for_each(|number| fixture.field.put(&format!("alerts:{number}"), 1));
         fixture.write(1100, 1);
         fixture.wait_cursor(sink, 2101, 0).await;
-        fixture.sink(&format!("update {sink} --collection alerts,sensors --backfill")).json();
+        fixture.sink(&format!("update {sink} --collection alerts,sensors --backfill --yes")).json();
         fixture.until(sink, "coverage", |coverage| coverage["backfills"] == json!([])).await;
         fixture.wait_cursor(sink, 2101, 1001).await;
         assert!(

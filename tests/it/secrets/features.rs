@@ -150,7 +150,10 @@ impl RecordedCluster {
             self.device_request("enroll", &device.request("acme/field", Some(&token))).await;
         let certificate = string(&enrolled["certificate"]);
         self.device_request("renew", &device.renewal("acme/field", &certificate)).await;
-        self.run_ok(&format!("certificate revoke drone {FORMATION} --reason lost --eject --keep-token")).await;
+        self.run_ok(&format!(
+            "certificate revoke drone {FORMATION} --reason lost --eject --keep-token"
+        ))
+        .await;
         self.run_ok("formation update field --org acme --valid-for 30").await;
     }
 

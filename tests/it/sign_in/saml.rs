@@ -214,9 +214,10 @@ impl Site {
         assert_eq!(applied.code, 0, "{}", applied.stderr);
         self.assert_signs_in(1, provider).await;
         assert_response(&encrypted_for(1, &second).await, 201, "ann");
-        // The key is the only secret, so a key rotation would cover it.
+        // Besides the audit log's, the key is the only secret, so a key rotation would cover it.
+        self.cluster.wait_recovery_logs().await;
         let in_use = self.cluster.any().read("/cluster/keys/in-use").await;
-        assert!(in_use.as_object().expect("counts").values().any(|count| count.as_u64() > Some(0)));
+        assert!(in_use.as_object().expect("counts").values().any(|count| count.as_u64() > Some(1)));
     }
 
     async fn a_session_ends_when_the_provider_specifies(&self, provider: &SamlProvider) {
