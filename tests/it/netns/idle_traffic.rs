@@ -73,7 +73,7 @@ fn idle_devices_stay_below_the_ceiling_with_the_preset_and_through_a_rotation() 
     let shapes = [Shape::UNLIMITED, routed, nat, routed, nat];
     scenario(&format!("{}::{test}", module_path!()), shapes.len(), |network| async move {
         let site = Site::start(1, Vec::new()).await;
-        site.json("formation policy preset field");
+        site.json("formation policy preset field --yes");
         site.json("formation update field --mesh-access secret");
         let mut units = Vec::new();
         for (number, shape) in (1..).zip(shapes) {
