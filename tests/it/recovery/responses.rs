@@ -124,6 +124,7 @@ fn without_a_log_a_restore_keeps_the_new_secret_from_a_lost_device() {
         site.operator.run("peat-gateway snapshot save night.snapshot");
 
         restore_without_log(&mut site, "restored").await;
+        assert!(site.cli("cluster status").stdout.contains("acme/field"));
         assert!(site.cli("cluster release --yes").failed(4).contains("rotations"));
         site.json("formation rotate field --finish --yes");
         site.operator.run("peat-gateway cluster release --force --yes");
