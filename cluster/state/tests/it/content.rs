@@ -110,6 +110,22 @@ fn rows_level_off_however_many_documents_have_ended() {
 }
 
 #[test]
+fn forgetting_a_soft_deletion_removes_the_history_that_it_has_kept() {
+    let mut cluster = with_quota(12, 1);
+    cluster.done(make::delete_sink("acme", "S1"));
+    let mut deletion = Deletion::by_gateway(DeletionReason::SoftDeleted);
+    deletion.keeps_history = Some(true);
+    let deleted = NewEvent::of_deletion(make::hash("d"), &deletion, None);
+    cluster.done(append(&cluster, "a", vec![make::change("a", &[]), deleted]));
+    assert_eq!(cluster.rows.of(Space::DocumentChange).len(), 1);
+
+    churn(&mut cluster, 0..DocumentTotals::deleted_max(1) + 500);
+    let head = query::document(&cluster.rows, &org("acme"), &app("alpha"), &doc("a")).unwrap();
+    assert_eq!(head, None);
+    assert!(cluster.rows.of(Space::DocumentChange).is_empty());
+}
+
+#[test]
 fn erasure_takes_several_steps_in_a_long_journal_and_spares_later_writes() {
     let mut cluster = Cluster::with_acme();
     let filler =

@@ -83,6 +83,24 @@ fn a_soft_deletion_can_be_undone_even_after_a_failover_and_with_an_earlier_time(
     }
 }
 
+/// The mark and the deletion were two items, and a leader that committed only the first left the document live.
+#[test]
+fn a_soft_deletion_survives_a_failover_at_any_point() {
+    for transport in [Transport::Snapshot, Transport::Sync] {
+        for commits in 0..3 {
+            let mut fleet = fleet(transport);
+            fleet.connect(0);
+            fleet.recreate_at(0, "kept", START_MS);
+            fleet.commits_left = commits;
+            fleet.put(0, "_deleted", true.into());
+            fleet.fail_over();
+            fleet.connect(0);
+            fleet.settle();
+            assert_eq!(fleet.replayed(), Value::Null, "after {commits} commits");
+        }
+    }
+}
+
 #[test]
 fn an_older_copy_does_not_undo_a_soft_deletion_but_is_shown() {
     let mut fleet = soft_deleted(Transport::Snapshot);

@@ -68,6 +68,8 @@ pub(super) struct Fleet {
     counter: u64,
     /// The number of changes that devices have sent in sync messages.
     pub changes_sent: usize,
+    /// The number of items that the leader commits before it is cut off.
+    pub commits_left: usize,
 }
 
 fn proposer(journal: &FakeJournal) -> Proposer<FakeJournal> {
@@ -99,6 +101,7 @@ impl Fleet {
             now: Instant::now(),
             counter: 0,
             changes_sent: 0,
+            commits_left: usize::MAX,
         }
     }
 
@@ -168,6 +171,7 @@ impl Fleet {
     pub(super) fn fail_over(&mut self) {
         (self.observation, self.gaps) = observe(&self.journal, self.observation.store.aging);
         self.devices.iter_mut().for_each(|device| device.link = None);
+        self.commits_left = usize::MAX;
     }
 
     /// Writes a value on top of the device's history.
@@ -416,7 +420,10 @@ impl Fleet {
     }
 
     fn commit(&mut self) -> VecDeque<Bytes> {
-        while let Some(item) = self.observation.output.next_item() {
+        while self.commits_left > 0
+            && let Some(item) = self.observation.output.next_item()
+        {
+            self.commits_left -= 1;
             let events = item.events.into_iter().map(SequencedEvent::Inline).collect();
             let batch =
                 DocumentBatch { app_id: app(), document: key(KEY), events, sender: item.sender };
