@@ -65,6 +65,14 @@ fn a_postgres_database_is_imported_by_a_read_only_user_with_every_key_provider()
         let empty = finish(import());
         assert_no_secrets(&empty);
         assert!(empty.failed(1).contains("no table `orgs`"));
+        // The gateway takes 127.1 for another machine's name, and the resolver for 127.0.0.1.
+        for (option, error) in [("", "sslmode=prefer"), ("?sslmode=disable", "no table `orgs`")] {
+            let url = format!("postgres://reader:canary@127.1:{}/postgres{option}", postgres.port);
+            let mut remote = import();
+            remote.env("PEAT_STORAGE_POSTGRES_URL", url);
+            let message = finish(remote).failed(1);
+            assert!(message.contains(error), "{message}");
+        }
         postgres.query(&[&old.sql()]);
         assert!(finish(import()).failed(1).contains("permission denied"));
         postgres.query(&["GRANT SELECT ON ALL TABLES IN SCHEMA public TO reader"]);

@@ -1,8 +1,8 @@
-//! A connection for reading another program's database, which understands the same URLs as a sink.
+//! A connection for reading another program's database, which understands a URL as a new sink does.
 
 use tokio_postgres::SimpleQueryMessage;
 
-use super::config::PostgresSink;
+use super::config::{PostgresSink, lacks_ssl_mode};
 use super::connector::{Connector, Link};
 use super::errors::error_message;
 use crate::sinks::Kind;
@@ -20,6 +20,9 @@ impl PostgresReader {
     pub async fn connect(url: &str, ca: Option<String>) -> Result<Self, String> {
         let mut sink =
             PostgresSink { url: url.to_owned(), schema: PostgresSink::DEFAULT_SCHEMA.to_owned() };
+        if lacks_ssl_mode(&sink) {
+            sink.url = sink.url_with_verified_tls();
+        }
         let mut credentials =
             Some(SinkCredentials { ca: ca.map(SecretText::new), ..SinkCredentials::default() });
         sink.normalize(&mut credentials);
