@@ -11,7 +11,7 @@ from gitops_checks import encode, helm_secret, job_args
 from machines import run
 from release import example, merged
 from schema import CHART
-from values_checks import of_kind, render
+from values_checks import of_kind, pods, render
 
 EXAMPLE = example("Admin API behind a load balancer")
 MANAGED = {"tls": {"api": {"source": "certManager", "issuerRef": {"name": "ca"}}}}
@@ -54,6 +54,16 @@ class Exposure(unittest.TestCase):
             (merged(EXAMPLE, sources | allowing("0.0.0.0/0", "::/0")), "^$"),
         ]:
             self.assertRegex(warning(render(values)), expected, values)
+
+    def test_jobs_may_send_their_token_in_plaintext_only_under_a_service_mesh(self):
+        mesh = {"tls": {"api": {"source": "none"}}, "settings": {"PEAT_ALLOW_PLAIN_HTTP": True}}
+        for values, scheme, allowed in [(mesh, "http", "true"), ({}, "https", None)]:
+            containers = [one for pod in pods(render(values | {"import": {"claimName": "old"}})) for one in pod["spec"]["containers"]]
+            variables = [{one["name"]: one.get("value") for one in container.get("env", [])} for container in containers]
+            clients = [one for one in variables if "PEAT_URL" in one]
+            self.assertGreaterEqual(len(clients), 2)
+            for client in clients:
+                self.assertEqual((client["PEAT_URL"].split(":")[0], client.get("PEAT_ALLOW_PLAIN_HTTP")), (scheme, allowed))
 
     def test_the_installation_prints_the_warning_unless_there_is_no_policy(self):
         def notes(values):

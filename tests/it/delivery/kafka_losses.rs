@@ -11,6 +11,7 @@ use super::kafka_admin::{
     create_topic, delete_records, delete_topic, produce, produce_with_headers, records, sink_to,
 };
 use super::{Fixture, run_in_bursts};
+use crate::support::cli;
 use crate::support::deliveries::text;
 use crate::support::sink_servers::{Kind, Server};
 
@@ -182,5 +183,60 @@ fn a_late_duplicate_never_stays_the_last_value_of_its_key() {
         let counts =
             sinks.map(|sink| repairs(&fixture.sink(&format!("status {sink}")).json()).len());
         assert_eq!(counts, [2, 0, 0, 0]);
+    });
+}
+
+#[test]
+fn a_restored_cluster_overwrites_newer_records_only_when_an_operator_says_so() {
+    run_in_bursts(1, async |mut fixture| {
+        let Some(kafka) = Server::prepare(Kind::Kafka).started("").await else { return };
+        let topics = ["current", "repaired", "skipped"];
+        for topic in topics {
+            create_topic(&kafka, topic, 1, 1, &[]).await;
+        }
+        let [current, repaired, skipped] =
+            topics.map(|topic| sink_to(&fixture, kafka.port, topic, "--payload state"));
+        let all = [&current, &repaired, &skipped];
+        write_round(&fixture, &all, 1).await;
+        for sink in [&repaired, &skipped] {
+            fixture.pause(sink).await;
+        }
+        write_round(&fixture, &[&current], 2).await;
+        let at_backup = table(&kafka, "current");
+        fixture.cluster.wait_recovery_logs().await;
+        let url = fixture.cluster.nodes[0].url();
+        let data = fixture.cluster.nodes[0].data.clone();
+        let file = data.with_extension("snapshot");
+        cli::run(&["snapshot", "save", cli::text(&file), "--url", &url]).failed(0);
+        let resume = |fixture: &Fixture| {
+            for sink in [&repaired, &skipped] {
+                fixture.sink(&format!("resume {sink}")).json();
+            }
+        };
+        resume(&fixture);
+        write_round(&fixture, &all, 3).await;
+        let newest = table(&kafka, "current");
+        assert_ne!(newest, at_backup);
+
+        fixture.cluster.nodes[0].stop();
+        std::fs::remove_dir_all(&data).unwrap();
+        cli::run(&["snapshot", "restore", cli::text(&file), "--data-dir", cli::text(&data)])
+            .failed(0);
+        fixture.cluster.start_all();
+        fixture.cluster.wait_ready().await;
+        resume(&fixture);
+        cli::run(&["cluster", "release", "--yes", "--url", &url]).failed(0);
+        let is_waiting = |status: &Value| status.to_string().contains("may overwrite newer");
+        for sink in [&repaired, &skipped] {
+            fixture.until(sink, "status", is_waiting).await;
+        }
+
+        fixture.sink(&format!("seek {skipped} --sequence {}", 2 * DOCUMENTS + 1)).json();
+        fixture.sink(&format!("repair {repaired}")).failed(0);
+        for sink in all {
+            fixture.until(sink, "status", |status| status["state"] == "running").await;
+            wait_delivered(&fixture, sink).await;
+        }
+        assert_eq!(topics.map(|topic| table(&kafka, topic) == newest), [true, false, true]);
     });
 }
