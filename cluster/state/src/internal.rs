@@ -16,6 +16,7 @@ pub use crate::query::coverage::deleted_sinks;
 pub use crate::query::device_keys::{all_former_keys, current_key, device_keys, former_keys};
 pub use crate::query::expiry::next_expiry;
 pub use crate::query::formation_settings::formation_settings;
+pub use crate::query::generated_keys::{GeneratedKey, KeyKind, keys_before_fips};
 pub use crate::query::maintenance::{
     DELETION_IN_PROGRESS, clock_gaps, clock_jump, deleting_organizations, is_being_deleted,
     limits_versions, proxied_sinks_from, uptime,
@@ -30,7 +31,7 @@ pub use crate::query::restore::{
     reopened_rotations, restore_state, unconfirmed_certificates,
 };
 pub use crate::query::security_settings::{
-    IdleTimeouts, notice_id, requires_fips, security_settings,
+    IdleTimeouts, REQUIRE_FIPS, notice_id, requires_fips, security_settings,
 };
 pub use crate::record::device_keys::{FORMER_KEYS_MAX, FormerKey, FormerKeys, KeyChange};
 pub use crate::record::differences::KnownDifferences;

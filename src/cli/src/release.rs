@@ -16,7 +16,7 @@ pub(super) struct Arguments {
     /// Only show what a release does to each destination, and fail if the release would
     #[arg(long)]
     dry_run: bool,
-    /// Release although the recovery log is missing, or the backup has a rotation in progress. This is audited
+    /// Release although the recovery log is missing. This is audited
     #[arg(long)]
     force: bool,
     /// Also replay the recovery logs of clusters that may have been either a rehearsal or a replacement

@@ -3,6 +3,7 @@
 mod confirmations;
 mod listings;
 mod local_users;
+mod pending;
 mod plaintext;
 mod restores;
 mod revocations;

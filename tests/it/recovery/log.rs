@@ -273,3 +273,31 @@ fn the_log_follows_a_cleanup_and_a_key_rotation_and_ignores_foreign_files() {
         scene.wait_problem(None).await;
     });
 }
+
+/// The setting is rejected unless this is the FIPS build.
+#[cfg(feature = "fips")]
+#[test]
+fn a_restore_keeps_the_fips_requirement_and_reports_the_older_keys() {
+    run(async || {
+        let mut scene = Scene::start().await;
+        scene.shell("peat-gateway snapshot save night.snapshot");
+        let before = scene.logs();
+        scene.shell("peat-gateway cluster settings --require-fips true");
+        scene.wait_logs(|logs| *logs != before).await;
+        scene.restore().await;
+        scene.shell("peat-gateway cluster release --yes");
+        let settings = scene.site.cli("cluster settings -o json").json();
+        assert_eq!(settings["require_fips"], true);
+
+        let reports = |text: &'static str| move |all: &Value| all.to_string().contains(text);
+        scene.site.until("problems", reports("authorities of formations")).await;
+        scene.site.json("formation rotate field --secret --authority --yes");
+        scene.site.until("problems", |all| !reports("of formations")(all)).await;
+
+        // An operator has the last word.
+        scene.shell("peat-gateway cluster settings --require-fips false --yes");
+        scene.restart(":").await;
+        scene.shell("peat-gateway cluster backups --now");
+        assert_eq!(scene.site.cli("cluster settings -o json").json()["require_fips"], false);
+    });
+}

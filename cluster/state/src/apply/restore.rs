@@ -25,9 +25,7 @@ use crate::ids::{Hash32, OrgId};
 use crate::keys;
 use crate::query;
 use crate::query::recovery::recovery_destinations;
-use crate::query::restore::{
-    expected_log, is_held, predecessors, reopened_rotations, restore_state,
-};
+use crate::query::restore::{expected_log, is_held, predecessors, restore_state};
 use crate::record::raise::raised_at_least;
 use crate::record::recovery::{ExpectedLog, RestoreState};
 use crate::record::{
@@ -84,7 +82,7 @@ pub struct Backup {
     /// Whether enrollment tokens stay valid. A token that was exhausted after the backup would admit devices
     /// again.
     pub keeps_tokens: bool,
-    /// Whether the new cluster starts delivering and observing meshes without an operator releasing it.
+    /// Whether replaying the recovery log releases the new cluster, without an operator.
     pub is_released: bool,
 }
 
@@ -250,14 +248,9 @@ impl Restoration {
         Ok(more)
     }
 
-    /// Whether the state is a backup of a version that keeps responses to incidents from being undone.
-    fn is_guarded(&self, overlay: &Overlay<'_>) -> Result<bool, ReadError> {
-        Ok(self.facts.backup.is_some() && super::version::current(overlay)? >= RECOVERY_LOG_FROM)
-    }
-
     /// Records which secret each certified key was entitled to. Any of them may have been revoked after the backup.
     fn mark_unconfirmed(&mut self, overlay: &mut Overlay<'_>) -> Result<bool, ReadError> {
-        if !self.is_guarded(overlay)? {
+        if self.facts.backup.is_none() || super::version::current(overlay)? < RECOVERY_LOG_FROM {
             return Ok(false);
         }
         let page =
@@ -294,7 +287,6 @@ impl Restoration {
             }
         }
         if let Some(backup) = self.facts.backup {
-            let is_guarded = self.is_guarded(overlay)?;
             state.lost.push(lost);
             if state.lost.len() > LOST_PERIODS_MAX {
                 let (from, _) = state.lost.remove(0);
@@ -302,15 +294,14 @@ impl Restoration {
             }
             state = RestoreState {
                 index: self.index(),
-                awaits_log: is_guarded && !recovery_destinations(overlay)?.is_empty(),
-                checks_rotations: is_guarded,
+                // Even a cluster that kept no log at the time of the backup may have revoked something later.
+                awaits_log: true,
+                checks_rotations: false,
                 replayed_to: None,
                 releases: backup.is_released,
                 ..state
             };
-            is_held = !backup.is_released
-                || state.awaits_log
-                || (is_guarded && !reopened_rotations(overlay, &state)?.is_empty());
+            is_held = true;
         }
         state.floor = raised_to(state.floor, self.floor()).unwrap_or(u64::MAX);
         overlay.put_record(Space::Cluster, keys::OwnedRow::RestoreState.key(None), &state)?;

@@ -20,7 +20,7 @@ pub enum ChangeRecovery {
     /// Every record of the log that was written at this Unix time in ms has been applied.
     #[n(2)]
     FinishReplay(#[n(0)] u64),
-    /// An operator allows the release although the log is missing, or a rotation is open.
+    /// An operator allows the release although the log is missing.
     #[n(3)]
     Override,
     /// The cluster continues the one with this ID too, and so replays its log. Since cluster version 11.

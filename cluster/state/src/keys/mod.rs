@@ -80,6 +80,8 @@ pub enum OwnedRow {
     ClockGaps,
     /// The cluster's security settings.
     SecuritySettings,
+    /// The fingerprints of the keys that existed when the FIPS build became required.
+    KeysBeforeFips,
 }
 
 impl OwnedRow {
@@ -112,6 +114,7 @@ impl OwnedRow {
             Self::ClockJump => &kinds::CLOCK_JUMP,
             Self::ClockGaps => &kinds::CLOCK_GAPS,
             Self::SecuritySettings => &kinds::SECURITY_SETTINGS,
+            Self::KeysBeforeFips => &kinds::KEYS_BEFORE_FIPS,
             Self::PurgedCredentials => &kinds::PURGED_CREDENTIALS,
             Self::ErasedDocuments => &kinds::ERASED_DOCUMENT,
             Self::VersionLimit => &kinds::VERSION_LIMIT,

@@ -19,6 +19,7 @@ mod evidence;
 pub(crate) mod expiry;
 mod formation;
 pub(crate) mod formation_settings;
+pub(crate) mod generated_keys;
 mod history;
 mod import;
 mod ingress;

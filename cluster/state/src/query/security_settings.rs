@@ -11,6 +11,9 @@ use crate::record::{
 };
 use crate::space::{ReadError, Reader, Space};
 
+/// The name of the setting that requires the FIPS build.
+pub const REQUIRE_FIPS: &str = "require_fips";
+
 /// Returns the security settings that don't have their defaults: each name with its value as JSON.
 ///
 /// # Errors
@@ -24,7 +27,7 @@ pub fn security_settings(reader: &dyn Reader) -> Result<BTreeMap<String, String>
 /// # Errors
 /// The state can't be read.
 pub fn requires_fips(reader: &dyn Reader) -> Result<bool, ReadError> {
-    Ok(security_settings(reader)?.get("require_fips").is_some_and(|value| value == "true"))
+    Ok(security_settings(reader)?.get(REQUIRE_FIPS).is_some_and(|value| value == "true"))
 }
 
 /// Returns the ID by which a client accepts a sign-in notice. Another text has another ID.

@@ -22,10 +22,10 @@ pub struct RestoreState {
     /// The periods whose writes restores have lost, in Unix ms, oldest first.
     #[n(2)]
     pub lost: Vec<(u64, u64)>,
-    /// Whether the backup's cluster kept a recovery log that is yet to be replayed.
+    /// Whether the recovery log is yet to be replayed, or waived by an operator.
     #[n(3)]
     pub awaits_log: bool,
-    /// Whether a rotation that the backup has in progress blocks the release.
+    /// Whether a rotation that the backup has in progress blocks the release. Only restores by releases up to 0.1.2 set it.
     #[n(4)]
     pub checks_rotations: bool,
     /// Unix time in ms at which the replayed recovery log was written.
@@ -163,6 +163,9 @@ pub struct RecoveryLog {
     /// The other clusters whose logs the cluster has found at its destination.
     #[n(5)]
     pub sightings: Option<Vec<Sighting>>,
+    /// Set if the cluster requires the FIPS build.
+    #[n(6)]
+    pub requires_fips: Option<bool>,
 }
 
 /// Another cluster's log, as a running cluster has found it. This shows without any clock that both were in service.

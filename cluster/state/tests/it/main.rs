@@ -17,6 +17,7 @@ mod documents;
 mod enrollment;
 mod envelopes;
 mod evidence;
+mod fips_keys;
 mod golden;
 mod history;
 mod idempotency;

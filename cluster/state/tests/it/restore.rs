@@ -273,6 +273,8 @@ fn a_restored_backup_waits_for_its_release_and_its_tokens_admit_nobody() {
     let held = |rows: &Rows| query::origin(rows).expect("readable").expect("an origin").is_held;
     assert_eq!(held(&new.rows), Some(true));
     let release = UpdateSettings { releases_restored: Some(true), ..UpdateSettings::default() };
+    new.done(Extension::ChangeRecovery(ChangeRecovery::FinishReplay(1)).into());
+    assert_eq!(held(&new.rows), Some(true));
     new.done(Command::UpdateSettings(release));
     assert_eq!(held(&new.rows), Some(false));
     // A recovery from a surviving disk isn't held, unlike a restore from a backup.
@@ -323,7 +325,7 @@ fn two_restores_of_one_backup_share_no_sequence_and_the_gap_is_no_lag() {
 }
 
 #[test]
-fn release_waits_for_the_recovery_log_and_for_open_rotations_except_in_backups_of_version_9() {
+fn every_backup_is_held_until_its_recovery_log_is_replayed_or_waived() {
     let release = || {
         Command::UpdateSettings(UpdateSettings {
             releases_restored: Some(true),
@@ -338,36 +340,31 @@ fn release_waits_for_the_recovery_log_and_for_open_rotations_except_in_backups_o
     start.previous_genesis = Some(make::sealed(2));
     let rotate = trust(TrustChange::StartRotation(start.into()));
     let log = recovery(ChangeRecovery::AddDestination("/b".into()));
-    for (version, before, remedy) in [
-        (10, &log, Some(recovery(ChangeRecovery::FinishReplay(1)))),
-        (10, &log, Some(recovery(ChangeRecovery::Override))),
-        (10, &rotate, Some(trust(TrustChange::FinishRotation(2)))),
-        (10, &rotate, Some(recovery(ChangeRecovery::Override))),
-        (9, &rotate, None),
-    ] {
-        let mut old = Cluster::with_acme_at(version);
-        old.done(before.clone());
-        let backup = Some(Backup { is_released: true, ..Backup::default() });
-        assert_eq!(
-            is_held(&restore(&old.rows, Facts { backup, ..facts(12) }).rows).unwrap(),
-            remedy.is_some()
-        );
-        let mut new = restore(&old.rows, facts(12));
-        if let Some(remedy) = remedy {
-            let outcome = new.send(&Envelope::new(make::actor("admin"), release())).outcome;
-            assert!(
-                matches!(&outcome, Outcome::Refused(why) if why.code == "release_blocked"),
-                "{outcome:?}"
-            );
-            assert!(
-                is_held(&restore(&new.rows, Facts { backup: None, ..facts(new.index) }).rows)
-                    .unwrap(),
-                "a surviving disk"
-            );
-            new.done(remedy);
+    let unrelated = make::create_organization("other");
+    let remedies = [ChangeRecovery::FinishReplay(1), ChangeRecovery::Override].map(recovery);
+    for version in 9..=peat_gateway_state::VERSION {
+        let histories = [&unrelated, &rotate, &log].into_iter();
+        for before in histories.filter(|before| version > 9 || **before != log) {
+            let mut old = Cluster::with_acme_at(version);
+            old.done(before.clone());
+            let backup = Some(Backup { is_released: true, ..Backup::default() });
+            let asked = restore(&old.rows, Facts { backup, ..facts(12) });
+            assert!(is_held(&asked.rows).unwrap(), "version {version}");
+            // A release of an older cluster begins with its upgrade.
+            for remedy in remedies.iter().filter(|_| version > 9) {
+                let mut new = restore(&old.rows, facts(12));
+                let outcome = new.send(&Envelope::new(make::actor("admin"), release())).outcome;
+                assert!(
+                    matches!(&outcome, Outcome::Refused(why) if why.code == "release_blocked"),
+                    "{outcome:?}"
+                );
+                let survivor = restore(&new.rows, Facts { backup: None, ..facts(new.index) });
+                assert!(is_held(&survivor.rows).unwrap(), "a surviving disk");
+                new.done(remedy.clone());
+                new.done(release());
+                assert!(!is_held(&new.rows).unwrap());
+            }
         }
-        new.done(release());
-        assert!(!is_held(&new.rows).unwrap());
     }
 }
 

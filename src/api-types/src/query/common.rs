@@ -136,8 +136,8 @@ pub struct ClockResetQuery {
 #[into_params(parameter_in = Query)]
 #[non_exhaustive]
 pub struct ReleaseQuery {
-    /// Releases the cluster although its recovery log hasn't been replayed, or its backup has a rotation in progress. This
-    /// is audited as `force_release`. A recovered cluster, which isn't held, stops waiting for its log.
+    /// Releases the cluster although its recovery log hasn't been replayed. This is audited as `force_release`.
+    /// A recovered cluster, which isn't held, stops waiting for its log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub force: Option<bool>,
     /// Also replays the recovery logs of clusters that may have been either a rehearsal or a replacement.

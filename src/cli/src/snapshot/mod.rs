@@ -63,7 +63,7 @@ enum Verb {
         /// snapshot was taken
         #[arg(long)]
         keep_tokens: bool,
-        /// Start delivery and mesh observation at first startup, without waiting for `cluster release`
+        /// Start delivery and mesh observation once the recovery log is replayed, without waiting for `cluster release`
         #[arg(long)]
         release: bool,
     },

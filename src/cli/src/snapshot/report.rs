@@ -151,7 +151,7 @@ fn next_steps(data_dir: &Path, backup: Option<Backup>) -> String {
     );
     let Some(backup) = backup else { return start };
     let delivery = if backup.is_released {
-        "Delivery and mesh observation start as soon as the node has replayed the recovery log, if there is one.\nIf that fails, or a rotation is open, `cluster status` says so."
+        "Delivery and mesh observation start as soon as the node has replayed the recovery log.\nWithout one, the cluster stays held, and `cluster status` says what to do."
     } else {
         "Delivery and mesh observation are paused until `cluster release`, and `cluster status` lists what \
              to check first."

@@ -8,6 +8,7 @@ mod disk;
 mod documents;
 mod enrollments;
 mod expiry;
+mod fips_keys;
 mod forwarding;
 mod history;
 mod moves;
@@ -71,6 +72,7 @@ pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
     tasks.spawn(crls::watch(context.clone()));
     tasks.spawn(expiry::watch(context.clone()));
     tasks.spawn(documents::watch(context.clone()));
+    tasks.spawn(fips_keys::watch(context.clone()));
     tasks.spawn(forwarding::watch(context.clone()));
     tasks.spawn(history::watch(context.clone()));
     tasks.spawn(providers::watch(context.clone()));

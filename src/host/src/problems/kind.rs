@@ -106,6 +106,9 @@ pub mod kinds {
         /// A restore has left a formation's rotation open, or its devices unconfirmed. The subject is the formation's ID and the cause.
         RESTORED_ROTATION = "restored_rotation", Cluster, "certificate:read", "/rotation", [],
             "A rotation needs an operator after a restore", "see `peat-gateway formation rotation`";
+        /// Keys that existed before the cluster required the FIPS build are in use. The subject is their kind.
+        FIPS_KEYS = "fips_keys", Cluster, "access:read", "", [],
+            "Keys from before the FIPS conversion are in use", "replace them";
         /// Some members run a build with a newer cluster version than the cluster's.
         UPGRADE = "upgrade", Cluster, "cluster:read", "/cluster", ["UpgradePending"],
             "An upgrade is pending", "see `peat-gateway cluster status`";

@@ -50,6 +50,8 @@ kinds! {
         Cluster, Never, PerCluster, Nothing;
     SECURITY_SETTINGS as "security_settings" in Cluster [Is("security_settings"), Scope]:
         Cluster, Never, PerCluster, All;
+    KEYS_BEFORE_FIPS as "keys_before_fips" in Cluster [Is("keys_before_fips"), Scope]:
+        Cluster, Never, PerCluster, All;
     PURGED_CREDENTIALS as "purged_credentials" in Cluster [Is("purged_credentials"), Scope]:
         Cluster, Never, PerCluster, All;
     RESTORE_STATE as "restore_state" in Cluster [Is("restore_state"), Scope]:

@@ -1,6 +1,7 @@
 //! Golden bytes of the records and fields of cluster version 12.
 
 use peat_gateway_state::command::*;
+use peat_gateway_state::internal::RecoveryLog;
 use peat_gateway_state::record::*;
 
 use super::Samples;
@@ -40,4 +41,6 @@ pub(super) fn add(samples: &mut Samples) {
     let mut deletion = Deletion::by_gateway(DeletionReason::SoftDeleted);
     deletion.keeps_history = Some(true);
     samples.add("keeps-history", &deletion);
+    let log = RecoveryLog { requires_fips: Some(true), ..RecoveryLog::default() };
+    samples.add("requires-fips", &log);
 }

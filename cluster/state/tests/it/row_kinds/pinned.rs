@@ -21,7 +21,7 @@ const DECODED: &str = "cluster organization organization_counters organization_n
 
 /// The kinds that the earlier build didn't have.
 const ADDED_SINCE: &[&str] =
-    &["clock_gaps", "security_settings", "deleted_content", "missed_deletion"];
+    &["clock_gaps", "security_settings", "deleted_content", "missed_deletion", "keys_before_fips"];
 
 fn samples(org_id: &str, name: &str) -> Vec<Sample> {
     let mut all = samples::samples(org_id, name);

@@ -65,6 +65,7 @@ fn of_cluster(all: &mut Samples) {
     all.shared("clock_jump", Cluster, OwnedRow::ClockJump.key(None));
     all.shared("clock_gaps", Cluster, OwnedRow::ClockGaps.key(None));
     all.shared("security_settings", Cluster, OwnedRow::SecuritySettings.key(None));
+    all.shared("keys_before_fips", Cluster, OwnedRow::KeysBeforeFips.key(None));
     all.shared("purged_credentials", Cluster, OwnedRow::PurgedCredentials.key(None));
     all.shared("restore_state", Cluster, OwnedRow::RestoreState.key(None));
     all.shared("recovery_destinations", Cluster, OwnedRow::RecoveryDestinations.key(None));

@@ -209,7 +209,6 @@ async fn keep_written(
     mut found: watch::Receiver<Destination>,
     reporter: &Reporter,
 ) {
-    // A backup from before the leader's first write expects no log.
     let deadline = tokio::time::Instant::now() + FOLLOWER_DELAY;
     timeout_at(deadline, wait_for_leader(store)).await.ok();
     if store.leader() != Some(store.node_id()) {

@@ -29,6 +29,8 @@ pub(super) struct Plan<'s> {
     /// The records to replay, in order.
     pub records: Vec<(&'s RecoveryRecord, Source)>,
     pub read_to: Option<u64>,
+    /// Whether the state must start to require the FIPS build.
+    pub lacks_fips_requirement: bool,
     /// The other clusters whose logs are replayed.
     pub adopted: Vec<ClusterId>,
     /// The other clusters whose logs aren't replayed, and need an operator.
@@ -79,6 +81,12 @@ impl<'s> Plan<'s> {
         // The newest copy of a secret is the one that is encrypted with the current key.
         files.sort_by_key(|file| std::cmp::Reverse(file.written_at));
         plan.read_to = files.first().map(|file| file.written_at);
+        // Only news counts, so that an operator can remove the requirement again.
+        let inherited = files.iter().find(|file| file.cluster_id != expected.cluster_id);
+        plan.lacks_fips_requirement = !expected.requires_fips
+            && inherited.is_some_and(|file| {
+                file.requires_fips == Some(true) && expected.is_news(file.written_at)
+            });
         for file in files {
             let source = expected.source(file);
             plan.records.extend(file.records.iter().map(|record| (record, source)));

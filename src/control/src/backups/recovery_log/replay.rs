@@ -6,11 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_state::command::Extension;
 use peat_gateway_state::internal::{
-    ChangeRecovery, LINEAGE_FROM, RECOVERY_LOG_FROM, RecoveryFact, RecoveryLog as Content,
-    RecoveryRecord, Sighting,
+    APPROVED_FORMS_FROM, ChangeRecovery, ChangeSecuritySettings, LINEAGE_FROM, RECOVERY_LOG_FROM,
+    REQUIRE_FIPS, RecoveryFact, RecoveryLog as Content, RecoveryRecord, Sighting,
 };
-use peat_gateway_state::{Actor, Reader, query};
+use peat_gateway_state::{Actor, Envelope, Reader, query};
 
 use super::lineage::ClusterId;
 use super::missing::is_missing;
@@ -28,7 +29,7 @@ use crate::{Error, Kind};
 pub(crate) struct Replayer {
     pub(super) checkpoints: Checkpoints,
     destination: Arc<OnceLock<PathBuf>>,
-    /// The latest [`Findings::read_to`], or 0.
+    /// Unix time in ms at which the newest replayed file was written, or 0.
     read_to: Arc<AtomicU64>,
 }
 
@@ -39,8 +40,6 @@ pub(crate) struct Findings {
     pub failure: Option<Diagnosis>,
     /// What else an operator must know.
     pub(super) notice: Option<Diagnosis>,
-    /// Unix time in ms at which the newest file of the lineage was written.
-    pub read_to: Option<u64>,
     pub(super) destination: Destination,
 }
 
@@ -111,7 +110,6 @@ impl Replayer {
         Ok(Findings {
             failure,
             notice: plan.describe_others(&expected),
-            read_to: plan.read_to,
             destination: folder.map(|folder| describe(folder, &others)).unwrap_or_default(),
         })
     }
@@ -153,6 +151,13 @@ impl Replayer {
         }
         let store = self.store();
         let mut failure = None;
+        // This comes first, so that the keys of the replayed rotations don't count as older than the requirement.
+        if plan.lacks_fips_requirement {
+            if expected.version < APPROVED_FORMS_FROM {
+                return Ok(Some(too_old(expected)));
+            }
+            require_fips(store).await?;
+        }
         for &(record, source) in &plan.records {
             let snapshot = store.read_local().await?;
             let index = snapshot.index();
@@ -161,10 +166,7 @@ impl Replayer {
             }
             drop(snapshot);
             if !can_apply(record, expected.version, index) {
-                let cause = "the recovery log has changes that this cluster lacks, and can't replay at its cluster version";
-                let remedy = if expected.is_held { "release" } else { "upgrade" };
-                failure =
-                    Some(Diagnosis::new(cause, format!("run `peat-gateway cluster {remedy}`")));
+                failure = Some(too_old(expected));
                 continue;
             }
             let change = ChangeRecovery::Replay(Box::new(record.for_version(expected.version)));
@@ -205,17 +207,27 @@ impl Replayer {
         plan: &Plan<'_>,
         read_to: u64,
     ) -> Result<(), Error> {
-        let state = &expected.state;
-        let has_advanced = expected.is_held && state.replayed_to < Some(read_to);
-        if expected.version < RECOVERY_LOG_FROM || !(state.awaits_log || has_advanced) {
+        if expected.version < RECOVERY_LOG_FROM || !expected.is_news(read_to) {
             return Ok(());
         }
         let actor = self.store().node_actor();
-        if state.releases {
+        if expected.state.releases {
             self.adopt(expected, plan, &actor).await?;
         }
         propose(self.store(), actor, ChangeRecovery::FinishReplay(read_to)).await
     }
+}
+
+async fn require_fips(store: &Store) -> Result<(), Error> {
+    let changes = [(REQUIRE_FIPS.to_owned(), Some(true.to_string()))].into();
+    let command = Extension::ChangeSecuritySettings(ChangeSecuritySettings { changes });
+    store.propose_envelope(&Envelope::new(store.node_actor(), command.into())).await.map(drop)
+}
+
+fn too_old(expected: &Expectation) -> Diagnosis {
+    let cause = "the recovery log has changes that this cluster lacks, and can't replay at its cluster version";
+    let remedy = if expected.is_held { "release" } else { "upgrade" };
+    Diagnosis::new(cause, format!("run `peat-gateway cluster {remedy}`"))
 }
 
 fn retain_missing(

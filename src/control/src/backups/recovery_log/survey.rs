@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_state::internal::{
     ExpectedLog, RecoveryLog as Content, RestoreState, expected_log, is_held, predecessors,
-    recovery_destinations, restore_state,
+    recovery_destinations, requires_fips, restore_state,
 };
 use peat_gateway_state::{ReadError, Reader, query};
 
@@ -22,6 +22,7 @@ pub(super) struct Expectation {
     pub prefix: String,
     pub horizon: Horizon,
     pub is_held: bool,
+    pub requires_fips: bool,
     pub state: RestoreState,
     /// This cluster and its predecessors.
     pub known: Vec<ClusterId>,
@@ -50,6 +51,7 @@ impl Expectation {
             prefix: file::prefix(settings.seal_domain),
             horizon: Horizon::read(reader)?,
             is_held: is_held(reader)?,
+            requires_fips: requires_fips(reader)?,
             state: restore_state(reader)?,
             known,
             recorded: recovery_destinations(reader)?,
@@ -61,6 +63,11 @@ impl Expectation {
     /// Whether the state is known to be older than its log, so that every destination matters.
     pub(super) fn is_behind(&self) -> bool {
         self.is_held || self.state.awaits_log
+    }
+
+    /// Whether a log that was written at this Unix time in ms is one that the state waits for.
+    pub(super) fn is_news(&self, written_at: u64) -> bool {
+        self.state.awaits_log || (self.is_held && self.state.replayed_to < Some(written_at))
     }
 
     /// Returns the destinations to scan. A cluster in service needs those of other nodes only once after it starts.
@@ -110,11 +117,7 @@ impl Expectation {
 
     /// Returns what shows that the latest log of the state's former cluster isn't among the files.
     fn absent(&self, scanner: &Scanner) -> Option<String> {
-        if self.is_held && self.recorded.is_empty() {
-            return Some("the backup's cluster kept none".to_owned());
-        }
-        let latest = self.recorded.last().filter(|_| self.is_behind())?;
-        let backup = self.backup?;
+        let backup = self.backup.filter(|_| self.is_behind())?;
         let is_expected = |file: &&Content| file.cluster_id == backup.cluster_id;
         let files = || scanner.folders.values().flat_map(Folder::contents).filter(is_expected);
         let cluster = file::short_id(backup.cluster_id);
@@ -126,7 +129,10 @@ impl Expectation {
         if written_at + 2 * REWRITE_INTERVAL_MS < backup.as_of {
             return Some("it was last written long before the backup".to_owned());
         }
-        if files().all(|file| file.destinations.as_ref().is_some_and(|all| !all.contains(latest))) {
+        if let Some(latest) = self.recorded.last()
+            && files()
+                .all(|file| file.destinations.as_ref().is_some_and(|all| !all.contains(latest)))
+        {
             return Some(format!(
                 "cluster {cluster} continued it in {latest}, where it is missing"
             ));

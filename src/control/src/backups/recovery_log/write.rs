@@ -7,7 +7,8 @@ use peat_gateway_backup::internal::SideFile;
 use peat_gateway_crypto::internal::sha256;
 use peat_gateway_state::internal::{
     ChangeRecovery, RECOVERY_LOG_FROM, RecoveryFact, RecoveryLog as Content, RecoveryRecord,
-    Sighting, is_held, lacks_record, recovery_destinations, recovery_records, restore_state,
+    Sighting, is_held, lacks_record, recovery_destinations, recovery_records, requires_fips,
+    restore_state,
 };
 use peat_gateway_state::{Reader, query};
 
@@ -151,6 +152,7 @@ impl Writer {
                 written_at: query::clock(reader)?.now.max(began_at),
                 records: records.values().cloned().collect(),
                 began_at,
+                requires_fips: requires_fips(reader)?.then_some(true),
                 ..Content::default()
             };
             Ok((records, content))
@@ -224,6 +226,7 @@ impl Written {
         old.records == new.records
             && old.sightings == new.sightings
             && old.destinations == new.destinations
+            && old.requires_fips == new.requires_fips
             && old.written_at.abs_diff(new.written_at) < REWRITE_INTERVAL_MS
             && self.keys == *keys
     }

@@ -4,9 +4,8 @@ use peat_gateway_api_types::RecoveryLogView;
 use peat_gateway_api_types::query::ReleaseQuery;
 use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_state::command::{Extension, RELEASE_FROM, UpdateSettings};
-use peat_gateway_state::internal::{ChangeRecovery, is_held, reopened_rotations, restore_state};
-use peat_gateway_state::rejection::{Message, StoredRejection};
-use peat_gateway_state::{Command, Reader, VERSION};
+use peat_gateway_state::internal::{ChangeRecovery, is_held, restore_state};
+use peat_gateway_state::{Command, VERSION};
 
 use super::Restore;
 use crate::access::{Operation, Resource, authorize};
@@ -70,16 +69,7 @@ impl Restore {
         }
         let replays_ambiguous = options.replay_ambiguous_logs == Some(true);
         let findings = self.replayer.run_once(Purpose::Preview { replays_ambiguous }).await?;
-        if let Some(failure) = findings.failure {
-            return Err(blocked(&failure));
-        }
-        // A replay shows which rotations were finished.
-        match open_rotation(self.store.read_local().await?.reader())? {
-            Some(message) if findings.read_to.is_none() => {
-                Err(StoredRejection::from(message).render().into())
-            }
-            _ => Ok(passed),
-        }
+        findings.failure.map_or(Ok(passed), |failure| Err(blocked(&failure)))
     }
 
     /// Returns how far this node has read the recovery log.
@@ -103,9 +93,7 @@ impl Restore {
     /// Audits a forced release, unless nothing needs the force.
     async fn override_blocks(&self, call: &Call, has_replay_failed: bool) -> Result<(), Error> {
         let snapshot = self.store.read_linearizable(0).await?;
-        let is_blocked = has_replay_failed
-            || restore_state(snapshot.reader())?.awaits_log
-            || open_rotation(snapshot.reader())?.is_some();
+        let is_blocked = has_replay_failed || restore_state(snapshot.reader())?.awaits_log;
         drop(snapshot);
         if is_blocked {
             // The key is for the release, which would otherwise look like a retry of this.
@@ -115,16 +103,6 @@ impl Restore {
         }
         Ok(())
     }
-}
-
-/// Returns the rejection for a rotation that the backup has in progress, if one blocks the release.
-fn open_rotation(reader: &dyn Reader) -> Result<Option<Message>, Error> {
-    let state = restore_state(reader)?;
-    if !state.checks_rotations || !is_held(reader)? {
-        return Ok(None);
-    }
-    let first = reopened_rotations(reader, &state)?.into_iter().next();
-    Ok(first.map(|(org, app)| Message::RotationReopened { org, app }))
 }
 
 fn blocked(failure: &Diagnosis) -> Error {

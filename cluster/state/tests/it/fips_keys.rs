@@ -1,0 +1,73 @@
+//! A key is reported from the moment at which the FIPS build becomes required, until it is replaced.
+
+use peat_gateway_state::Command;
+use peat_gateway_state::command::*;
+use peat_gateway_state::internal::{ChangeSecuritySettings, KeyKind, keys_before_fips};
+
+use crate::callers::{id, prepared};
+use crate::support::make::{self, app, hash, org};
+use crate::support::{Cluster, enroll};
+
+fn require(is_required: bool) -> Command {
+    let changes = [("require_fips".to_owned(), Some(is_required.to_string()))].into();
+    Extension::ChangeSecuritySettings(ChangeSecuritySettings { changes }).into()
+}
+
+fn old_keys(cluster: &Cluster) -> Vec<KeyKind> {
+    let keys = keys_before_fips(&cluster.rows, cluster.now).expect("readable");
+    keys.iter().map(|key| key.kind).collect()
+}
+
+#[test]
+fn each_key_is_reported_until_it_is_replaced() {
+    let mut cluster = prepared();
+    cluster.done(enroll::create_token("acme", "alpha", "t1", None));
+    assert_eq!(old_keys(&cluster), []);
+    cluster.done(require(true));
+    let mut expected = old_keys(&cluster);
+
+    // Neither new keys nor a repeated setting change the list.
+    cluster.done(make::create_formation("acme", "beta", "0000BE7A"));
+    cluster.done(enroll::create_token("acme", "alpha", "t2", None));
+    cluster.done(require(true));
+    assert_eq!(old_keys(&cluster), expected);
+
+    let rotate_token = ChangeAccess::RotateApiToken(RotateApiToken {
+        id: id("acme:T"),
+        expected_revision: None,
+        secret_hash: hash("new"),
+        valid_for_ms: 9000,
+        overlap_ms: 0,
+    });
+    for (replacement, kind) in [
+        (enroll::revoke_token("acme", "t1"), KeyKind::EnrollmentToken),
+        (rotate_token.into(), KeyKind::ApiToken),
+        (make::begin_rewrap("new"), KeyKind::DataKeys),
+    ] {
+        cluster.done(replacement);
+        expected.remove(expected.iter().position(|one| *one == kind).expect("it was reported"));
+        assert_eq!(old_keys(&cluster), expected, "{kind:?}");
+    }
+    let mut secret = RotationStart::new(make::sealed(2));
+    secret.previous_genesis = Some(make::sealed(2));
+    let rotation =
+        ChangeTrust::new((org("acme"), app("alpha")), TrustChange::StartRotation(secret.into()));
+    cluster.done(Extension::ChangeTrust(rotation).into());
+    assert!(expected.contains(&KeyKind::FormationSecret));
+    expected.retain(|kind| *kind != KeyKind::FormationSecret);
+    assert_eq!(old_keys(&cluster), expected);
+    assert!(expected.contains(&KeyKind::FormationAuthority));
+
+    cluster.done(require(false));
+    assert_eq!(old_keys(&cluster), []);
+}
+
+#[test]
+fn nothing_is_recorded_for_an_empty_cluster_or_before_version_12() {
+    let mut emptied = Cluster::with_acme();
+    emptied.done(make::delete_organization("acme"));
+    for mut cluster in [emptied, Cluster::with_acme_at(11)] {
+        cluster.done(require(true));
+        assert_eq!(old_keys(&cluster), []);
+    }
+}

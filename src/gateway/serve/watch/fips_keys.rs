@@ -1,0 +1,85 @@
+//! Publishes the keys from before a FIPS conversion in every node's problems.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use peat_gateway_control::internal::expiry_time;
+use peat_gateway_control::providers::{Definition, ProviderKind};
+use peat_gateway_host::internal::{Diagnosis, kinds};
+use peat_gateway_host::periodic::Periodic;
+use peat_gateway_host::problems::{Problem, TenantProblem};
+use peat_gateway_state::ids::{OrgId, ScopedId};
+use peat_gateway_state::internal::{GeneratedKey, KeyKind, keys_before_fips};
+use peat_gateway_state::record::Provider;
+use peat_gateway_state::{ReadError, Reader, query};
+
+use super::Context;
+
+/// Minimum interval between checks.
+const INTERVAL_MIN: Duration = Duration::from_secs(2);
+/// Maximum interval between checks.
+const INTERVAL_MAX: Duration = Duration::from_secs(60);
+/// The interval as a multiple of the last check's duration, so that many keys take 1% of a core.
+const INTERVAL_FACTOR: u32 = 100;
+/// Maximum number of objects that a problem names. The rest are counted.
+const NAMED_MAX: usize = 10;
+
+/// Keeps the problems up to date for as long as it is polled.
+pub(super) async fn watch(Context { handle, problems, .. }: Context) {
+    let refresh = async move || {
+        let found = handle.query_local(read).await?;
+        let notice = Diagnosis::new(
+            "keys from before the FIPS conversion are in use",
+            "see `peat-gateway problems`",
+        );
+        problems.diagnose(kinds::FIPS_KEYS, (!found.is_empty()).then_some(notice));
+        problems.report_of_tenants(kinds::FIPS_KEYS, found);
+        Ok(())
+    };
+    let schedule = Periodic::new("find keys from before the FIPS conversion", INTERVAL_MIN);
+    schedule.throttled(INTERVAL_FACTOR, INTERVAL_MAX).run(refresh).await;
+}
+
+/// Returns one problem for each owner and kind of key.
+fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
+    let mut names: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for key in keys_before_fips(view, expiry_time(view)?)? {
+        if key.kind != KeyKind::ProviderSecret || is_of_saml(view, &key)? {
+            names.entry((key.org_id, key.kind)).or_default().push(key.name);
+        }
+    }
+    Ok(names.iter().map(|((org, kind), names)| problem(org.as_ref(), *kind, names)).collect())
+}
+
+fn is_of_saml(view: &dyn Reader, key: &GeneratedKey) -> Result<bool, ReadError> {
+    let id = ScopedId { org: key.org_id.clone(), id: key.name.clone() };
+    let Some(provider) = query::scoped::<Provider>(view, &id)? else { return Ok(false) };
+    let definition = serde_json::from_str::<Definition>(&provider.settings);
+    Ok(definition.is_ok_and(|definition| definition.protocol.kind() == ProviderKind::Saml))
+}
+
+fn problem(org: Option<&OrgId>, kind: KeyKind, names: &[String]) -> TenantProblem {
+    let rotate = "run `peat-gateway formation rotate --secret --authority` for each";
+    let (what, remedy) = match kind {
+        KeyKind::DataKeys => {
+            ("data keys", "give every node a new key, and run `peat-gateway keys rotate`")
+        }
+        KeyKind::FormationSecret => ("secrets of formations", rotate),
+        KeyKind::FormationAuthority => ("authorities of formations", rotate),
+        KeyKind::EnrollmentToken => ("enrollment tokens", "create new ones, and revoke these"),
+        KeyKind::ApiToken => ("API tokens", "rotate or delete them"),
+        KeyKind::ScimToken => ("SCIM tokens of providers", "issue new ones"),
+        KeyKind::ProviderSecret => ("SAML keys of providers", "rotate them"),
+        KeyKind::SinkSecret => ("signing secrets of sinks", "set new ones"),
+        KeyKind::NotifierSecret => ("signing secrets of notifiers", "set new ones"),
+    };
+    let mut cause = format!("{what} are older than the requirement of the FIPS build");
+    if kind != KeyKind::DataKeys {
+        cause += &format!(": {}", names[..names.len().min(NAMED_MAX)].join(", "));
+    }
+    if let more @ 1.. = names.len().saturating_sub(NAMED_MAX) {
+        cause += &format!(" and {more} more");
+    }
+    let problem = Problem::diagnosed(kinds::FIPS_KEYS, Diagnosis::new(cause, remedy));
+    problem.about(what.to_owned()).of_tenant(org.map_or("", OrgId::as_str), None)
+}
