@@ -98,10 +98,6 @@ pub fn is_injected(bug: Bug) -> bool {
     !name.is_empty() && *name == format!("{bug:?}")
 }
 
-#[cfg(feature = "mutants")]
-#[doc(hidden)]
-pub use is_injected as planted;
-
 /// Applies an entry. With [`Bug::OldEpochAccepted`], leader work is applied as if the term and epoch in its
 /// fence were still current.
 pub(crate) fn apply(

@@ -35,9 +35,6 @@ pub use crate::status::{Leadership, NodeStatus, NodeVersions, Role, Upgrade, Ver
 pub use crate::store::changes::Changes;
 pub use crate::store::{StorageCounts, View};
 
-#[doc(hidden)]
-pub use crate::compat::handle::*;
-
 /// Proposes, reads and watches through a running node. Cheap to clone; each clone keeps the data
 /// directory open.
 #[derive(Clone)]

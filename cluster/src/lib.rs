@@ -39,7 +39,6 @@ mod blocking;
 #[cfg(any(test, feature = "mutants"))]
 pub mod bugs;
 mod build_version;
-mod compat;
 pub mod config;
 pub mod error;
 mod evidence;
@@ -88,9 +87,3 @@ pub use store::space::SpaceLevels;
 pub use store::tap::Tap;
 pub use store::tap_changes::{KeyDepth, Touched};
 pub use transport::tls::validate as validate_peer_tls;
-
-#[doc(hidden)]
-pub use compat::check_peer_tls;
-
-#[doc(hidden)]
-pub use crate::compat::root::*;

@@ -16,9 +16,6 @@ use std::time::Duration;
 use thiserror::Error;
 use tokio::sync::watch;
 
-#[doc(hidden)]
-pub use crate::compat::membership::*;
-
 /// A learner counts as caught up while it lags by fewer than this many log entries.
 pub const CAUGHT_UP_ENTRIES_MAX: u64 = 1_000;
 

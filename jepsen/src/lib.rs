@@ -14,7 +14,6 @@
 
 pub mod check;
 pub mod cli;
-mod compat;
 pub mod doctor;
 pub mod harness;
 pub mod history;

@@ -9,9 +9,6 @@ use clap::Args;
 use crate::harness::destinations::Product;
 use crate::nemesis::Class;
 
-#[doc(hidden)]
-pub use crate::compat::terminal::*;
-
 /// Options common to all modes.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Options {

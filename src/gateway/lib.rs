@@ -16,11 +16,7 @@
 //! * [`measure`]: the parts of the benchmarks that need the gateway's internals.
 
 pub mod cli;
-mod compat;
 mod kubernetes;
 pub mod measure;
 mod otlp;
 pub mod serve;
-
-#[doc(hidden)]
-pub use compat::*;

@@ -32,9 +32,6 @@ pub use recover::{RecoverOptions, preview_recovery, recover};
 pub(crate) use recover::{open_survivor, survey_of};
 pub use restore::{Operator, restore};
 
-#[doc(hidden)]
-pub use crate::compat::backup::*;
-
 pub(crate) fn store_error(error: &StoreError) -> SnapshotError {
     let text = chain(error);
     match error {

@@ -9,9 +9,6 @@ use std::cell::Cell;
 use minicbor::{Decode, Encode};
 use thiserror::Error;
 
-#[doc(hidden)]
-pub use crate::compat::decode;
-
 /// Encoded values up to this size are copied out of the thread-local buffer. Larger values take ownership
 /// of the buffer instead.
 const COPIED_BYTES_MAX: usize = 4 << 10;

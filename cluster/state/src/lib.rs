@@ -31,7 +31,6 @@ pub mod audit;
 mod audit_text;
 pub mod codec;
 pub mod command;
-mod compat;
 mod description;
 pub mod hash;
 pub mod ids;
@@ -51,9 +50,6 @@ pub use command::{Actor, Command, Envelope};
 pub use outcome::{Outcome, Rejection, RejectionKind};
 pub use snapshot_error::SnapshotError;
 pub use space::{Family, ReadError, Reader, Space};
-
-#[doc(hidden)]
-pub use crate::compat::root::*;
 
 /// The latest version of commands and records that this build supports. It supports all earlier ones too.
 ///

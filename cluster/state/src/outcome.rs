@@ -8,9 +8,6 @@ use crate::record::{
     KeyRewrap, Organization, Provider, RoleBinding, Sink,
 };
 
-#[doc(hidden)]
-pub use crate::compat::outcome::*;
-
 /// The result of a command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[allow(missing_docs, reason = "the variants carry what the command's struct promises")]

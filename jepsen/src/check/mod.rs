@@ -56,9 +56,6 @@ use crate::history::{Event, operations};
 pub use linear::{Decision, SearchResult, search};
 pub use registers::{Action, RegisterHistories, Step};
 
-#[doc(hidden)]
-pub use crate::compat::check::*;
-
 /// A checker's result, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -9,9 +9,6 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-#[doc(hidden)]
-pub use crate::compat::harness_api::*;
-
 /// Timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 /// Maximum size of a response body.

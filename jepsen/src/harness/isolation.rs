@@ -16,9 +16,6 @@ use signal_hook::iterator::Signals;
 
 use super::{cgroup, command};
 
-#[doc(hidden)]
-pub use crate::compat::harness_isolation::*;
-
 /// The directory under which a run's file systems are mounted; empty outside the namespaces.
 pub const MOUNT_ROOT: &str = "/run/pg-jepsen";
 /// Exit code after a signal.

@@ -14,9 +14,6 @@ use super::network::{self, Network};
 use super::webhook::content_hash;
 use crate::history::{VersionsWritten, Written};
 
-#[doc(hidden)]
-pub use crate::compat::harness_mesh::*;
-
 const FIRST_PORT: u16 = 11_300;
 /// Collections that sync every change. Other collections sync only the latest state.
 const FULL_HISTORY: [&str; 2] = ["sensors:", "messages:"];

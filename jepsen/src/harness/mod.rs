@@ -31,6 +31,3 @@ pub mod secrets;
 pub mod switch;
 pub mod system;
 pub mod webhook;
-
-#[doc(hidden)]
-pub use crate::compat::harness::*;

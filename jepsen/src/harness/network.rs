@@ -15,9 +15,6 @@ use super::switch::{Counts, Link, Links, SharedSearch, Switch};
 use super::system;
 use crate::random::Random;
 
-#[doc(hidden)]
-pub use crate::compat::harness_network::*;
-
 /// The index of a network namespace: of a gateway node, the clients, the mesh nodes or the sinks.
 pub type HostIndex = usize;
 

@@ -16,9 +16,6 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use super::secrets::{Search, Stream};
 use crate::random::Random;
 
-#[doc(hidden)]
-pub use crate::compat::harness_switch::*;
-
 /// Maximum frame size: the devices' MTU plus an Ethernet header.
 const FRAME_BYTES_MAX: usize = 9_000 + 18;
 /// Maximum number of consecutive frames read from one device before the others get a turn.

@@ -15,9 +15,6 @@ use super::recorder::Recorder;
 use crate::history::{Delivery, Images, Payload};
 use crate::random::Random;
 
-#[doc(hidden)]
-pub use crate::compat::harness_webhook::*;
-
 /// The receiver's port.
 const PORT: u16 = 8090;
 

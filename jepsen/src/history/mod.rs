@@ -34,9 +34,6 @@ pub use pairs::{Operation, Outcome, operations};
 pub(crate) use streams::{JournalMessage, PathSeen, WatchMessage};
 pub use versions::{RelayedSeen, VersionShown, VersionsWritten};
 
-#[doc(hidden)]
-pub use crate::compat::history::*;
-
 /// One line of a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
@@ -217,8 +214,6 @@ pub mod phase {
     pub const STUCK: &str = "stuck";
     /// The suite itself failed, and the run was aborted.
     pub const ABORTED: &str = "broken off";
-    #[doc(hidden)]
-    pub use ABORTED as BROKEN_OFF;
 }
 
 /// Reads a history.

@@ -20,9 +20,6 @@ use anyhow::{Context, Result};
 use crate::harness::api::{Client, Request, Response, TransportError};
 use crate::history::Kind;
 
-#[doc(hidden)]
-pub use crate::compat::load::*;
-
 /// A group of worker threads that run until they are stopped.
 #[derive(Default)]
 pub struct WorkerGroup {

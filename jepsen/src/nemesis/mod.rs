@@ -37,9 +37,6 @@ use crate::random::Random;
 pub(crate) use schedule::RADIO;
 pub use schedule::{PlannedFault, Schedule, schedule};
 
-#[doc(hidden)]
-pub use crate::compat::nemesis::*;
-
 /// Fault classes, in catalog order.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ValueEnum,

@@ -12,9 +12,6 @@ use crate::history::{Event, Payload};
 pub use results::Results;
 pub use statistics::{Fault, LeaderPeriod, Second, Statistics};
 
-#[doc(hidden)]
-pub use crate::compat::report::*;
-
 /// Maximum number of events shown in full for one problem.
 const EVENTS_SHOWN_MAX: usize = 6;
 

@@ -4,7 +4,6 @@
 //! request and response type is exported from the crate root.
 
 pub mod audit;
-mod compat;
 pub mod derived_names;
 pub mod exact_json;
 pub mod internal;

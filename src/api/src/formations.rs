@@ -85,7 +85,7 @@ async fn create_formation(
     request: WriteRequest<Body<FormationSpec>>,
 ) -> HandlerResult<FormationResource> {
     let Body(spec) = request.body;
-    let created = api.service.formations.create_from_spec(&request.call, &org, spec).await?;
+    let created = api.service.formations.create(&request.call, &org, spec).await?;
     let location = format!("/orgs/{org}/formations/{}", created.value.app_id);
     Ok(respond(&api, created).created(&location))
 }
@@ -120,10 +120,7 @@ async fn update_formation(
 ) -> HandlerResult<FormationResource> {
     let WriteRequest { call, body: Body(spec), expected_revision } = request;
     let formations = &api.service.formations;
-    Ok(respond(
-        &api,
-        formations.update_from_spec(&call, (&org, &app), expected_revision, spec).await?,
-    ))
+    Ok(respond(&api, formations.update(&call, (&org, &app), expected_revision, spec).await?))
 }
 
 /// Deletes a formation with its root of trust, peers and documents. Its events can no longer be read, and reach only

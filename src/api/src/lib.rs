@@ -25,7 +25,6 @@ mod bearer;
 mod certificates;
 mod client_certificate;
 mod cluster;
-mod compat;
 mod connections;
 mod content;
 mod convert;

@@ -10,7 +10,6 @@
 //! re-exports. The hidden modules exist only for `peat-gateway-control`.
 
 pub mod access;
-mod compat;
 pub mod providers;
 pub mod rejections;
 #[doc(hidden)]

@@ -15,7 +15,6 @@
 mod bucket;
 mod choice;
 mod clusters;
-mod compat;
 mod encryption;
 mod error;
 mod fetch;

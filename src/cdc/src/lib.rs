@@ -47,7 +47,6 @@ mod batch;
 mod batch_size;
 mod circuit_breaker;
 mod committer;
-mod compat;
 pub mod content;
 pub mod coverage;
 mod dead_letter_sync;

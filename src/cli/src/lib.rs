@@ -13,7 +13,6 @@ mod audit;
 mod certificate;
 mod clock;
 mod cluster;
-mod compat;
 mod completeness;
 mod confirm;
 mod connection;
@@ -94,9 +93,6 @@ use peat_gateway_console::exit_of;
 use peat_gateway_crypto::internal::tls;
 use peat_gateway_host::parent;
 
-#[doc(hidden)]
-#[expect(deprecated, reason = "released names")]
-pub use compat::{Answer, Call, CallError, Client, STREAM_STALL_TIMEOUT, Session, Streamed};
 pub use connection::{Connection, Context};
 pub use output::Format;
 pub use peat_gateway_console::credential_files::{self, read_ca_bundle};

@@ -24,7 +24,6 @@
 pub mod audit;
 mod backups;
 pub mod cluster;
-mod compat;
 pub mod devices;
 pub mod documents;
 pub mod enrollment;
@@ -52,9 +51,6 @@ pub use monitoring::{flow, flow_history, notifiers, watch};
 #[cfg(any(test, feature = "test-support"))]
 pub use peat_gateway_auth::memory;
 pub use peat_gateway_auth::{Operation, access, providers};
-#[doc(hidden)]
-pub use peat_gateway_backup as backup;
-pub use peat_gateway_host::notices;
 pub use peat_gateway_service::internal::cluster::{Cluster, ProbeError, Snapshot, SnapshotSource};
 pub use peat_gateway_service::internal::{
     Call, Caller, Error, Kind, PROPOSAL_TIMEOUT, Page, READ_TIMEOUT, Reply, Resource,
@@ -69,9 +65,6 @@ use formations::mesh_address::MeshAddresses;
 use peat_gateway_cdc::sinks::NodeSettings;
 use peat_gateway_keys::{Binding, SecretKind};
 use store::{seal_domain, unexpected};
-
-#[doc(hidden)]
-pub use crate::compat::names::root::*;
 
 /// The part of the node's configuration that the service needs.
 #[derive(Clone, Debug, Default)]

@@ -24,6 +24,7 @@ use peat_gateway_cli::runtime::{
     TASK_SHUTDOWN_TIMEOUT, consensus_runtime, node_threads, on_all_cores, on_this_thread,
     on_threads,
 };
+use peat_gateway_cli::{Exit, Failure, chain, parse_and_run, tool};
 use peat_gateway_cli::{examples, output};
 use peat_gateway_cluster::StartError;
 use peat_gateway_cluster::internal::build_version;
@@ -36,8 +37,6 @@ use tokio::signal::unix::{SignalKind, signal};
 use tracing::error;
 
 use self::help::Grouped as _;
-#[doc(hidden)]
-pub use crate::compat::cli_exports::*;
 use crate::kubernetes::{repair, secrets};
 use crate::serve::{self, ServeError};
 use crate::{measure, otlp};

@@ -15,8 +15,5 @@ pub(crate) use journal::drive as drive_journal;
 pub use journal::{CHANGE_BYTES, LoadRequest, LoadResult};
 pub use names::{FORMATION, producer};
 
-#[doc(hidden)]
-pub use crate::compat::measure::*;
-
 /// Why a measurement failed. Callers only print the reason.
 type Error = Box<dyn std::error::Error + Send + Sync>;

@@ -3,7 +3,6 @@
 mod blocking;
 pub mod causes;
 pub mod clock;
-mod compat;
 mod delivery_memory;
 pub mod environment;
 pub mod exit;
@@ -13,7 +12,6 @@ pub mod limited_read;
 pub mod loopback;
 pub mod memory;
 mod missing_feature;
-pub mod notices;
 pub mod open_files;
 pub mod parent;
 pub mod pem;

@@ -22,12 +22,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-#[doc(hidden)]
-pub use crate::compat::{certificates, private_key, read, validity};
 use crate::saved_text::{decode, is_invisible};
-
-#[doc(hidden)]
-pub use crate::compat::pem::*;
 
 /// Maximum size of a certificate file in bytes. Larger files are rejected. A CA bundle is a few KiB.
 const FILE_BYTES_MAX: u64 = 1 << 20;

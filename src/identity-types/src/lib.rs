@@ -4,7 +4,6 @@
 //! the code that verifies credentials.
 
 pub mod certificate;
-mod compat;
 mod device_code;
 mod finding;
 pub mod oidc;

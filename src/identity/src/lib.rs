@@ -5,7 +5,6 @@
 //! replicated state.
 
 pub mod certificate;
-mod compat;
 mod error;
 mod failure;
 mod fetch;
@@ -19,6 +18,3 @@ pub use error::Error;
 pub use fetch::{Fetcher, Guard};
 pub use peat_gateway_identity_types::{Claims, DeviceCode, Finding, PollResult, rules, withheld};
 pub use verified::Identity;
-
-#[doc(hidden)]
-pub use crate::compat::root::*;

@@ -6,9 +6,6 @@ use crate::{Error, Fetcher, oidc, saml};
 
 pub use crate::failure::{Cause, Failure};
 
-#[doc(hidden)]
-pub use crate::compat::probe::{oidc, saml};
-
 /// Fetches an OpenID provider's discovery document and keys, and connects to its token endpoint.
 ///
 /// # Errors

@@ -133,7 +133,7 @@ pub(crate) async fn run(
             let mut new = FormationSpec::default();
             new.app_id = Some(payload.required("app_id")?);
             new.enrollment_policy = Some(payload.policy()?.into());
-            Box::pin(formations.create_from_spec(&call, org, new)).await?.index
+            Box::pin(formations.create(&call, org, new)).await?.index
         }
         Kind::SuspendFormation => {
             let app = payload.required("app_id")?;

@@ -7,9 +7,6 @@ use peat_gateway_state::{ReadError, Reader, keys, query};
 use super::ring::sealed_with;
 use super::{Binding, KeyError, Keyring, SecretKind};
 
-#[doc(hidden)]
-pub use crate::compat::check::*;
-
 /// The known plaintext of the key check.
 pub const KEY_CHECK_TEXT: &[u8] = b"peat-gateway key check";
 

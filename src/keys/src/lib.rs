@@ -32,7 +32,6 @@ mod aws_identity;
 )]
 mod cache;
 pub mod check;
-mod compat;
 pub mod envelope;
 mod genesis;
 #[cfg_attr(

@@ -35,9 +35,6 @@ use crate::enrollment::{
 use crate::link::remote_address;
 use crate::link_error::LinkError;
 
-#[doc(hidden)]
-pub use crate::compat::admission::*;
-
 /// Maximum number of concurrent enrollments. Further devices are rejected and should retry.
 pub const ENROLLMENTS_MAX: usize = 64;
 /// Timeout for a device to send its whole request after connecting.

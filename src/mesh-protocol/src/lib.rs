@@ -25,7 +25,6 @@ pub mod batch;
 pub mod bundle;
 pub mod certificate;
 mod clock;
-mod compat;
 mod conflicts;
 mod counters;
 pub mod credentials;

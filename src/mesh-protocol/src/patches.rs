@@ -39,9 +39,6 @@ use crate::conflicts::{Loser, losers};
 use crate::counters::may_be_mispatched;
 use crate::json::{self, WRAPPING_KEY, scalar};
 
-#[doc(hidden)]
-pub use crate::compat::patches::*;
-
 /// What a text shows for an object in it, such as a block marker.
 const OBJECT_IN_TEXT: &str = "\u{fffc}";
 

@@ -16,7 +16,6 @@
 //! resumes where this one stopped.
 
 mod advice;
-mod compat;
 mod device;
 mod document;
 mod document_message;
@@ -62,9 +61,6 @@ pub use link::ports::Ports;
 pub use memory::MemoryBudget;
 pub use metrics::Metrics;
 pub use observer::Observer;
-
-#[doc(hidden)]
-pub use crate::compat::root::*;
 
 /// Timeout for closing connections at shutdown. Tasks that are still running are then aborted.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);

@@ -116,9 +116,6 @@ pub use crate::version_gates::{
 
 use crate::ids::Hash32;
 
-#[doc(hidden)]
-pub use crate::compat::command::*;
-
 /// Maximum size in bytes of one encoded envelope; the proposer splits a larger payload into staged parts.
 pub const ENVELOPE_BYTES_MAX: usize = 1 << 20;
 

@@ -30,9 +30,6 @@ pub use notification::*;
 pub use presence::*;
 pub use rotation::*;
 
-#[doc(hidden)]
-pub use crate::compat::keys::*;
-
 /// A half-open range of keys of one space: `start <= key < end`.
 pub type KeyRange = (Vec<u8>, Vec<u8>);
 

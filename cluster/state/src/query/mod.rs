@@ -119,9 +119,6 @@ use crate::codec;
 use crate::keys::KeyRange;
 use crate::space::{ReadError, Reader, Space};
 
-#[doc(hidden)]
-pub use crate::compat::query::*;
-
 /// Reads one record.
 ///
 /// # Errors

@@ -163,6 +163,3 @@ pub use sink::{
     CHECKPOINT_BYTES_MAX, CURSOR_RANGES_MAX, Cursor, DeliveryOrder, FILTER_ENTRIES_MAX,
     SINK_SETTINGS_BYTES_MAX, SINK_TEXT_BYTES_MAX, Sink, SinkFilter, SinkKind, SinkStart,
 };
-
-#[doc(hidden)]
-pub use crate::compat::record::*;

@@ -43,16 +43,6 @@ pub enum ApprovalAct {
     Change { description: String },
 }
 
-impl ApprovalAct {
-    /// Returns the change that the `detail` of an `approval_required` error describes between backticks. Returns
-    /// `None` if the error is about another kind of action.
-    #[deprecated = "use `RequiredApproval`, which `Client::on_required_approval` provides"]
-    pub fn change_in(detail: &str) -> Option<Self> {
-        let (description, _) = detail.strip_prefix("the change `")?.rsplit_once('`')?;
-        Some(Self::Change { description: description.to_owned() })
-    }
-}
-
 /// The approval that a request lacked, in an `approval_required` error.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]

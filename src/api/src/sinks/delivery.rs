@@ -112,7 +112,7 @@ async fn test_new_sink(
 ) -> HandlerResult<AttemptView> {
     let Body(spec) = request.body;
     Ok(ApiResponse::of(
-        api.service.sinks.test_spec(&request.call, &org, spec).await?,
+        api.service.sinks.test_new(&request.call, &org, spec).await?,
         AttemptView::from,
     ))
 }

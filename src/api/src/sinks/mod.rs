@@ -108,7 +108,7 @@ async fn create_sink(
     request: WriteRequest<Body<SinkSpec>>,
 ) -> HandlerResult<SinkResource> {
     let Body(spec) = request.body;
-    let reply = api.service.sinks.create_from_spec(&request.call, &org, spec).await?;
+    let reply = api.service.sinks.create(&request.call, &org, spec).await?;
     let location = format!("/orgs/{org}/sinks/{}", reply.value.sink.sink_id);
     Ok(respond(reply).created(&location))
 }
@@ -145,7 +145,7 @@ async fn update_sink(
 ) -> HandlerResult<SinkResource> {
     let WriteRequest { call, body: Body(spec), expected_revision } = request;
     let sinks = &api.service.sinks;
-    Ok(respond(sinks.update_from_spec(&call, (&org, &sink), expected_revision, spec).await?))
+    Ok(respond(sinks.update(&call, (&org, &sink), expected_revision, spec).await?))
 }
 
 /// Deletes a sink with its credentials and cursor.
@@ -206,7 +206,7 @@ async fn set_enabled(
     let mut spec = SinkSpec::default();
     spec.enabled = Some(enabled);
     let sinks = &api.service.sinks;
-    Ok(respond(sinks.update_from_spec(&call, (org, sink), expected_revision, spec).await?))
+    Ok(respond(sinks.update(&call, (org, sink), expected_revision, spec).await?))
 }
 
 /// Returns the names of a sink's credentials, and when they were set.

@@ -16,9 +16,6 @@ use super::{Authenticator, Listing, Purpose, Secret, TokenStanding};
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply, unexpected};
 
-#[doc(hidden)]
-pub use crate::compat::access_api_tokens::*;
-
 pub(super) const DAY_MS: u64 = 86_400_000;
 /// Allowed lifetimes of a secret, in ms.
 const VALIDITY_MS: RangeInclusive<u64> = 1000..=365 * DAY_MS;

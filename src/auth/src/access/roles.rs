@@ -18,9 +18,6 @@ use crate::formation_ref::FormationRef;
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply, existing_organization, unexpected};
 
-#[doc(hidden)]
-pub use crate::compat::access_roles::*;
-
 /// An access check: whether a person would be allowed to perform an operation.
 #[derive(Debug)]
 pub struct AccessCheck {

@@ -55,9 +55,6 @@ use super::access::Authenticator;
 use super::cpu_pool::CpuPool;
 use super::store::Store;
 
-#[doc(hidden)]
-pub use crate::compat::providers::*;
-
 /// The part of the node's configuration that concerns identity providers.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {

@@ -26,9 +26,6 @@ use super::formation_ref::FormationRef;
 use super::store::Store;
 use super::{Caller, Error, Kind};
 
-#[doc(hidden)]
-pub use crate::compat::rejections::*;
-
 /// How long rejections are aggregated before they are written.
 pub const WINDOW: Duration = Duration::from_secs(60);
 /// Timeout for the final flush when the node drains.

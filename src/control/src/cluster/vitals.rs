@@ -16,9 +16,6 @@ use crate::store::Store;
 use crate::{Call, Cluster, Error, Kind, Reply};
 use peat_gateway_backup::BackupStatus;
 
-#[doc(hidden)]
-pub use crate::compat::names::vitals::*;
-
 /// Timeout for a member to respond. A member that times out is listed with that error.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 

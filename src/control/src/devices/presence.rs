@@ -12,9 +12,6 @@ use crate::requests::scope::{PageCursor, Scope};
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply};
 
-#[doc(hidden)]
-pub use crate::compat::names::presence::*;
-
 /// A peer that the gateway has seen.
 #[derive(Debug)]
 pub struct KnownPeer {

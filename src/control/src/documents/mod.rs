@@ -30,11 +30,6 @@ use crate::formation_ref::FormationRef;
 use crate::store::Store;
 use crate::{Call, Error, Reply};
 
-#[doc(hidden)]
-pub mod versions {
-    pub use peat_gateway_api_types::DocumentVersion;
-}
-
 /// Reads documents and their history, and manages how they end.
 #[derive(Clone)]
 pub struct Documents {

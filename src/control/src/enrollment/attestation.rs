@@ -22,9 +22,6 @@ use super::{Applicant, Enrollment, Evidence, FormationRef, ProviderCredentials, 
 use crate::providers::{DeviceProviders, Proof, VerifiedIdentity};
 use crate::{Error, Kind, Reply, Snapshot};
 
-#[doc(hidden)]
-pub use crate::compat::names::enrollment_attestation::*;
-
 /// Returns whether an applicant presents a credential that only an identity provider could have issued.
 pub(super) fn has_provider_credential(applicant: &Applicant) -> bool {
     applicant.vouching.shown.is_some()

@@ -26,9 +26,6 @@ use crate::store::Store;
 use crate::{Call, Error, Kind, Page, Reply, Snapshot, unexpected};
 use peat_gateway_state::internal::SAFE_DEFAULTS_FROM;
 
-#[doc(hidden)]
-pub use crate::compat::names::enrollment_certificates::*;
-
 /// The node ID in the authority's own certificate.
 const ROOT_NAME: &str = "authority-0";
 

@@ -11,9 +11,6 @@ use crate::requests::scope::{PageCursor, Scope};
 use crate::store::Store;
 use crate::{Call, Error, Operation, Page, Reply};
 
-#[doc(hidden)]
-pub use crate::compat::names::enrollment_inbox::*;
-
 /// An enrollment request with its organization and formation.
 pub type InboxRequest = (OrgId, AppId, EnrollmentRequest);
 

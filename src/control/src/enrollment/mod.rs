@@ -65,9 +65,6 @@ use crate::formation_ref::FormationRef;
 use crate::providers::Providers;
 use crate::store::Store;
 
-#[doc(hidden)]
-pub use crate::compat::names::enrollment::*;
-
 /// Handles the requests of devices: enrollment and renewal.
 #[derive(Clone)]
 pub struct Enrollment {

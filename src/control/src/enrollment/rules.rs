@@ -18,9 +18,6 @@ use crate::requests::unit_checks::check_validity;
 use crate::store::Store;
 use crate::{Call, Error, Kind, Reply, existing_organization, org_id, unexpected};
 
-#[doc(hidden)]
-pub use crate::compat::names::enrollment_rules::*;
-
 /// The input of a simulation of admission rules.
 pub enum SimulationInput {
     /// Unverified claims.

@@ -14,9 +14,6 @@ use crate::requests::unit_checks::{check_end, check_validity};
 use crate::store::Store;
 use crate::{Call, Error, Kind, Page, Reply, Snapshot, existing_organization, org_id, unexpected};
 
-#[doc(hidden)]
-pub use crate::compat::names::enrollment_tokens::*;
-
 /// The prefix of every token, which lets secret scanners detect leaks in repositories and logs.
 pub(super) const PREFIX: &str = "peat_";
 /// Bytes of randomness in a secret.

@@ -35,7 +35,7 @@ impl Formations {
     /// `already_exists`, `quota_exceeded`, `shared_port_unsupported`, `version_not_enabled`. For an existing mesh, also
     /// `invalid_shared_key`, `invalid_genesis` and `mesh_id_taken`. `key_provider_unavailable` if a genesis can't be
     /// encrypted or decrypted.
-    pub async fn create_from_spec(
+    pub async fn create(
         &self,
         call: &Call,
         org: &str,

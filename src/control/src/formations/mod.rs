@@ -33,9 +33,6 @@ pub use self::ports::BoundPorts;
 use self::static_peers::check_static_peers;
 use crate::access::{Operation, Resource, authorize};
 use crate::cluster::vitals::Nodes;
-#[doc(hidden)]
-#[expect(deprecated, reason = "released names")]
-pub use crate::compat::formations::{EnrollmentChanges, FormationChanges, NewFormation};
 use crate::devices::names::NameCache;
 use crate::devices::{disconnections, passing};
 use crate::formations::mesh_address::MeshAddresses;
@@ -60,8 +57,6 @@ pub struct Formations {
     interfaces: Arc<hosts::Interfaces>,
     identities: Arc<joining::Identities>,
     pub(crate) names: NameCache,
-    /// Only for the released methods that create a formation without a spec.
-    pub(crate) creates_on_shared_port: bool,
 }
 
 impl Formations {
@@ -84,7 +79,6 @@ impl Formations {
             mesh_addresses,
             outbound,
             shared_port: Arc::default(),
-            creates_on_shared_port: false,
         }
     }
 
@@ -151,7 +145,7 @@ impl Formations {
     /// # Errors
     /// `invalid_body`, `not_found`, `precondition_failed`, `invalid_static_peers`, `implausible_value`,
     /// `confirmation_required`, `shared_port_unsupported`.
-    pub async fn update_from_spec(
+    pub async fn update(
         &self,
         call: &Call,
         ids: (&str, &str),
@@ -178,7 +172,7 @@ impl Formations {
         self.change(call, org, app, expected_revision, FormationSpec::default(), Some(status)).await
     }
 
-    pub(crate) async fn change(
+    async fn change(
         &self,
         call: &Call,
         org: &str,

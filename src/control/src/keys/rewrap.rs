@@ -266,7 +266,6 @@ fn late_writes_left(rewrap: &KeyRewrap) -> Duration {
 }
 
 #[cfg(test)]
-#[expect(deprecated, reason = "these tests also cover the released requests")]
 mod tests {
     use std::sync::{Arc, Mutex};
 
@@ -280,8 +279,8 @@ mod tests {
 
     use super::*;
     use crate::cluster::Cluster;
-    use crate::formations::NewFormation;
     use crate::memory::Memory;
+    use crate::tests::new_formation;
     use crate::{Call, Caller, Service, Settings};
 
     const SECRETS: u32 = 2 * STEP_SECRETS_MAX as u32 + 6;
@@ -345,12 +344,7 @@ mod tests {
         let quotas = QuotaChanges { max_formations: Some(SECRETS), ..QuotaChanges::default() };
         service.organizations.create(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
         for number in 0..SECRETS {
-            let new = NewFormation {
-                app_id: format!("f{number}"),
-                enrollment_policy: EnrollmentPolicy::Open,
-                static_peers: Vec::new(),
-                enrollment: None,
-            };
+            let new = new_formation(&format!("f{number}"), EnrollmentPolicy::Open);
             service.formations.create(&call(), "acme", new).await.unwrap();
         }
         service.keys.rotate(&call(), SECRETS_PER_SECOND).await.unwrap();

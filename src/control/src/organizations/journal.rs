@@ -13,9 +13,6 @@ use crate::audit::accesses::AccessLog;
 use crate::store::Store;
 use crate::{Call, Caller, Error, Reply, Snapshot, existing_organization, org_id};
 
-#[doc(hidden)]
-pub use crate::compat::names::journal::*;
-
 /// Maximum size of the changes in one response, in bytes. A page with fewer events than the limit is therefore
 /// not necessarily the last.
 const PAGE_BYTES_MAX: usize = 4 << 20;

@@ -10,9 +10,6 @@ use peat_gateway_state::{Reader, Space, keys, query};
 use crate::access::{Caller, Operation, Resource, authorize};
 use crate::{Error, app_id, org_id};
 
-#[doc(hidden)]
-pub use crate::compat::names::scope::*;
-
 /// The formations that a request covers. Defaults to all that are visible to the caller.
 #[derive(Clone, Debug, Default)]
 pub struct Scope {

@@ -16,9 +16,6 @@ use crate::organizations::journal::{Event, to_event};
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply, org_id, unexpected};
 
-#[doc(hidden)]
-pub use crate::compat::names::sinks_dead_letters::*;
-
 /// A dead letter together with its event.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeadLetterWithEvent {

@@ -44,9 +44,6 @@ use request::SinkRequest;
 pub use request::sink_credentials;
 use similar_fields::Selection;
 
-#[doc(hidden)]
-pub use crate::compat::names::sinks::*;
-
 /// The position from which a sink resumes after a seek.
 #[derive(Clone, Copy, Debug)]
 pub enum Seek {
@@ -92,21 +89,13 @@ impl Sinks {
     /// # Errors
     /// `invalid_body`, `invalid_sink_type`, `invalid_filter`, `invalid_payload`, `invalid_redaction`,
     /// `invalid_credentials`, `organization_not_found`, `quota_exceeded`, `key_provider_unavailable`.
-    pub async fn create_from_spec(
+    pub async fn create(
         &self,
         call: &Call,
         org: &str,
         spec: SinkSpec,
     ) -> Result<Reply<WrittenSink>, Error> {
-        self.create_parsed(call, org, SinkRequest::parse(spec, SpecUsage::Create)?).await
-    }
-
-    pub(crate) async fn create_parsed(
-        &self,
-        call: &Call,
-        org: &str,
-        new: SinkRequest,
-    ) -> Result<Reply<WrittenSink>, Error> {
+        let new = SinkRequest::parse(spec, SpecUsage::Create)?;
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let sink_id = SinkId::from_trusted(ulid::Ulid::generate().to_string());
         let (command, generated) = self.creation(call, &org_id(org)?, &sink_id, new).await?;

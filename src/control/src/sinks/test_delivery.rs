@@ -53,21 +53,13 @@ impl Sinks {
     /// # Errors
     /// `invalid_body`, `not_found`, `invalid_sink_type`, `invalid_filter`, `invalid_payload`, `invalid_redaction`,
     /// `invalid_credentials`.
-    pub async fn test_spec(
+    pub async fn test_new(
         &self,
         call: &Call,
         org: &str,
         spec: SinkSpec,
     ) -> Result<Reply<Attempt>, Error> {
-        self.test_parsed(call, org, SinkRequest::parse(spec, SpecUsage::Create)?).await
-    }
-
-    pub(crate) async fn test_parsed(
-        &self,
-        call: &Call,
-        org: &str,
-        mut new: SinkRequest,
-    ) -> Result<Reply<Attempt>, Error> {
+        let mut new = SinkRequest::parse(spec, SpecUsage::Create)?;
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let org = org_id(org)?;
         let (mut settings, _) = self.prepare(call, &org, &mut new).await?;

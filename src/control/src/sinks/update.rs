@@ -26,26 +26,15 @@ impl Sinks {
     /// `invalid_body`, `not_found`, `precondition_failed`, `invalid_sink_type`, `invalid_filter`, `invalid_payload`,
     /// `invalid_redaction`, `invalid_credentials`; `record_version_conflict` if another request changed the sink
     /// concurrently; `credentials_required` if the sink moves to another server.
-    pub async fn update_from_spec(
+    pub async fn update(
         &self,
         call: &Call,
         ids: (&str, &str),
         expected_revision: Option<u64>,
         changes: SinkSpec,
     ) -> Result<Reply<WrittenSink>, Error> {
-        let (org, sink) = ids;
-        let changes = SinkRequest::parse(changes, SpecUsage::Update)?;
-        self.update_parsed(call, org, sink, expected_revision, changes).await
-    }
-
-    pub(crate) async fn update_parsed(
-        &self,
-        call: &Call,
-        org: &str,
-        sink_text: &str,
-        expected_revision: Option<u64>,
-        mut changes: SinkRequest,
-    ) -> Result<Reply<WrittenSink>, Error> {
+        let (org, sink_text) = ids;
+        let mut changes = SinkRequest::parse(changes, SpecUsage::Update)?;
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let org_id = org_id(org)?;
         let sink_id = sink_id(sink_text)?;

@@ -18,7 +18,7 @@ use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply};
 
 impl Sinks {
-    /// Runs the checks of [`Sinks::create_from_spec`] without storing anything, and returns the normalized
+    /// Runs the checks of [`Sinks::create`] without storing anything, and returns the normalized
     /// settings. The organization and the filter's formations need not exist. `keep_destination` skips the settings
     /// and the credentials.
     ///

@@ -6,7 +6,6 @@ use peat_gateway_state::record::{AuditAction, AuditEntry, EnrollmentPolicy, Tier
 
 use super::super::enrollment::certificates::NewCertificate;
 use super::super::enrollment::tokens::NewToken;
-use super::super::formations::NewFormation;
 use super::*;
 
 /// The actions that [`create_history`] writes to the log, newest first.
@@ -20,12 +19,7 @@ const ACTIONS: [AuditAction; 5] = [
 
 /// Creates a formation, issues a certificate in it, and creates, revokes and deletes a token.
 async fn create_history(service: &Service, app: &str) {
-    let formation = NewFormation {
-        app_id: app.to_owned(),
-        enrollment_policy: EnrollmentPolicy::Controlled,
-        static_peers: Vec::new(),
-        enrollment: None,
-    };
+    let formation = new_formation(app, EnrollmentPolicy::Controlled);
     service.formations.create(&call(), "acme", formation).await.unwrap();
     let token = NewToken {
         app_id: app.to_owned(),

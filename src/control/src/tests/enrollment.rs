@@ -20,7 +20,6 @@ use crate::enrollment::certificates::{NewCertificate, Renewal, RevocationRequest
 use crate::enrollment::proof::{Proof, Purpose, statement};
 use crate::enrollment::tokens::NewToken;
 use crate::enrollment::{Admission, Applicant, Enrolled, Evidence};
-use crate::formations::{EnrollmentChanges, FormationChanges, NewFormation};
 
 fn key(number: u8) -> SigningKey {
     SigningKey::from_bytes(&[number; 32])
@@ -62,18 +61,9 @@ fn enrolled(admission: Admission) -> Enrolled {
     }
 }
 
-fn new_formation(policy: EnrollmentPolicy) -> NewFormation {
-    NewFormation {
-        app_id: "alpha".to_owned(),
-        enrollment_policy: policy,
-        static_peers: Vec::new(),
-        enrollment: None,
-    }
-}
-
 async fn formation(policy: EnrollmentPolicy) -> (Service, Arc<Memory>) {
     let (service, cluster) = service().await;
-    service.formations.create(&call(), "acme", new_formation(policy)).await.unwrap();
+    service.formations.create(&call(), "acme", new_formation("alpha", policy)).await.unwrap();
     (service, cluster)
 }
 
@@ -256,7 +246,7 @@ async fn genesis_of_a_deleted_formation_is_rejected_in_its_successor() {
     service.formations.delete(&call(), "acme", "alpha", None).await.unwrap();
     service
         .formations
-        .create(&call(), "acme", new_formation(EnrollmentPolicy::Open))
+        .create(&call(), "acme", new_formation("alpha", EnrollmentPolicy::Open))
         .await
         .unwrap();
     service.enrollment.enroll(applicant(1, "a", None)).await.unwrap();
@@ -309,13 +299,9 @@ async fn open_formation_enrolls_anyone_and_shares_its_secret_only_if_configured(
     let first = enrolled(service.enrollment.enroll(applicant(1, "a", None)).await.unwrap().value);
     assert!(first.formation_secret.is_some());
     assert_eq!((first.certificate.tier, first.certificate.permissions), (Tier::Tactical, 0));
-    let enrollment = Some(EnrollmentChanges {
-        certificate_validity_ms: Some(0),
-        shares_secret: Some(false),
-        ..EnrollmentChanges::default()
-    });
-    let changes = FormationChanges { enrollment, ..FormationChanges::default() };
-    service.formations.update(&call(), "acme", "alpha", None, changes).await.unwrap();
+    let changes =
+        spec(json!({ "enrollment": { "certificate_validity_ms": 0, "shares_secret": false } }));
+    service.formations.update(&call(), ("acme", "alpha"), None, changes).await.unwrap();
     let second = enrolled(service.enrollment.enroll(applicant(2, "b", None)).await.unwrap().value);
     assert!(second.formation_secret.is_none());
     assert_eq!((second.certificate.expires_at, second.renew_after), (0, None));

@@ -6,14 +6,13 @@ use peat_gateway_state::command::{
     AppendChanges, DocumentBatch, EventBody, NewEvent, RejectionRecord, RowForm, SequencedEvent,
 };
 use peat_gateway_state::ids::{DocumentKey, SinkId};
-use peat_gateway_state::record::{EnrollmentPolicy, EventKind, SinkFilter, SinkKind, SinkStart};
+use peat_gateway_state::record::{EnrollmentPolicy, EventKind};
 use peat_gateway_state::{Actor, Outcome};
 use serde_json::json;
 
-use super::super::formations::NewFormation;
 use super::super::journal::FollowerEvent;
-use super::super::sinks::NewSink;
 use super::*;
+use peat_gateway_api_types::Start;
 
 const KEY: &str = "tracks:a/b:c";
 
@@ -61,12 +60,7 @@ pub(super) fn change_at(cluster: &Memory, key: &str, document: &mut AutoCommit, 
 
 pub(super) async fn with_formation() -> (Service, Arc<Memory>) {
     let (service, cluster) = service().await;
-    let new = NewFormation {
-        app_id: "alpha".to_owned(),
-        enrollment_policy: EnrollmentPolicy::Open,
-        static_peers: Vec::new(),
-        enrollment: None,
-    };
+    let new = new_formation("alpha", EnrollmentPolicy::Open);
     service.formations.create(&call(), "acme", new).await.unwrap();
     (service, cluster)
 }
@@ -108,21 +102,7 @@ async fn documents_are_built_from_their_changes_on_read() {
 #[tokio::test]
 async fn the_journal_is_read_in_pages_and_lag_is_counted() {
     let (service, cluster) = with_formation().await;
-    let kind = SinkKind::File { name: "out".to_owned() };
-    let filter = SinkFilter::default();
-    let start = SinkStart::Earliest;
-    let new = NewSink {
-        sink_type: kind,
-        filter,
-        start,
-        credentials: None,
-        order: None,
-        attempts_max: None,
-        name: None,
-        unwrap_value: None,
-        payload: None,
-        redaction: None,
-    };
+    let new = spec(json!({ "sink_type": { "File": { "name": "out" } }, "start": Start::Earliest }));
     let sink: SinkId = service.sinks.create(&call(), "acme", new).await.unwrap().value.sink.sink_id;
     let mut document = AutoCommit::new();
     for value in 1..=3 {

@@ -7,16 +7,18 @@ use peat_gateway_mesh::credentials::Credentials;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::record::{AuditAction, EnrollmentPolicy, FormationStatus};
 
-use super::super::formations::{FormationChanges, NewFormation};
 use super::*;
 
-pub(super) fn new(app: &str) -> NewFormation {
-    NewFormation {
-        app_id: app.to_owned(),
-        enrollment_policy: EnrollmentPolicy::Controlled,
-        static_peers: vec!["node-1@127.0.0.1:4000".to_owned()],
-        enrollment: None,
-    }
+pub(super) fn new(app: &str) -> FormationSpec {
+    let mut new = new_formation(app, EnrollmentPolicy::Controlled);
+    new.static_peers = Some(vec!["node-1@127.0.0.1:4000".to_owned()]);
+    new
+}
+
+fn with_genesis(app: &str, genesis: &SecretText) -> FormationSpec {
+    let mut new = new(app);
+    new.genesis = Some(genesis.clone());
+    new
 }
 
 #[tokio::test]
@@ -62,22 +64,17 @@ async fn a_retried_creation_gets_the_first_formation() {
 async fn a_formation_is_suspended_changed_resumed_and_deleted() {
     let (service, _) = service().await;
     let created = service.formations.create(&call(), "acme", new("alpha")).await.unwrap().value;
-    let suspend = FormationChanges {
-        status: Some(FormationStatus::Suspended),
-        static_peers: Some(Vec::new()),
-        ..FormationChanges::default()
-    };
+    let ids = ("acme", "alpha");
     let revision = Some(created.revision);
-    let suspended = service
-        .formations
-        .update(&call(), "acme", "alpha", revision, suspend.clone())
-        .await
-        .unwrap()
-        .value;
+    let no_peers = || spec(json!({ "static_peers": [] }));
+    service.formations.update(&call(), ids, revision, no_peers()).await.unwrap();
+    let suspended =
+        service.formations.set_status(&call(), ids, None, FormationStatus::Suspended).await;
+    let suspended = suspended.unwrap().value;
     assert_eq!(suspended.status, FormationStatus::Suspended);
     assert!(suspended.static_peers.is_empty());
     assert_eq!(suspended.enrollment_policy, EnrollmentPolicy::Controlled);
-    let late = service.formations.update(&call(), "acme", "alpha", revision, suspend).await;
+    let late = service.formations.update(&call(), ids, revision, no_peers()).await;
     assert_eq!(code_of(late), "precondition_failed");
     assert!(
         service
@@ -108,7 +105,7 @@ async fn malformed_formations_are_rejected_with_a_field_pointer() {
         assert_eq!((error.kind, error.pointer.as_deref()), (Kind::Invalid, Some("/app_id")));
     }
     for peer in ["", "host", "host:0", "host:70000", ":1", "a b:1", "name@"] {
-        let formation = NewFormation { static_peers: vec![peer.to_owned()], ..new("alpha") };
+        let formation = spec(json!({ "app_id": "alpha", "static_peers": [peer] }));
         let error = service.formations.create(&call(), "acme", formation).await.unwrap_err();
         assert_eq!(error.pointer.as_deref(), Some("/static_peers/0"), "{peer}");
     }
@@ -127,8 +124,12 @@ async fn existing_mesh_is_imported_with_its_genesis() {
     let (service, _) = service().await;
     let genesis = foreign_genesis();
     let given = SecretText::new(STANDARD.encode(&*genesis.encode()));
-    let imported =
-        service.formations.import(&call(), "acme", new("old"), &given).await.unwrap().value;
+    let imported = service
+        .formations
+        .create(&call(), "acme", with_genesis("old", &given))
+        .await
+        .unwrap()
+        .value;
     assert_eq!(imported.mesh_id, genesis.mesh_id());
     let exported =
         service.formations.export_credentials(&call(), "acme", "old").await.unwrap().value;
@@ -137,8 +138,8 @@ async fn existing_mesh_is_imported_with_its_genesis() {
     assert_eq!(credentials.formation_secret(), &genesis.formation_secret());
     // The same mesh can't be observed twice.
     service.formations.delete(&call(), "acme", "old", None).await.unwrap();
-    assert!(service.formations.import(&call(), "acme", new("old"), &given).await.is_ok());
-    let again = service.formations.import(&call(), "acme", new("old"), &given).await;
+    assert!(service.formations.create(&call(), "acme", with_genesis("old", &given)).await.is_ok());
+    let again = service.formations.create(&call(), "acme", with_genesis("old", &given)).await;
     assert_eq!(code_of(again), "already_exists");
 }
 
@@ -151,7 +152,7 @@ async fn genesis_encrypted_by_the_earlier_gateway_is_imported() {
     let (service, _) = service().await;
     let blob = hex::decode(STORED_BY_THE_EARLIER_GATEWAY.trim()).unwrap();
     let given = SecretText::new(STANDARD.encode(blob));
-    let imported = service.formations.import(&call(), "acme", new("old"), &given).await;
+    let imported = service.formations.create(&call(), "acme", with_genesis("old", &given)).await;
     assert_eq!(imported.unwrap().value.mesh_id, foreign_genesis().mesh_id());
 }
 
@@ -167,7 +168,7 @@ async fn invalid_or_mismatched_genesis_is_rejected_and_not_echoed() {
         ("old", "UEVOVgEAAA==", "truncated"),
     ] {
         let given = SecretText::new(given);
-        let rejected = service.formations.import(&call(), "acme", new(app), &given).await;
+        let rejected = service.formations.create(&call(), "acme", with_genesis(app, &given)).await;
         let rejected = rejected.unwrap_err();
         assert_eq!(rejected.code, "invalid_genesis");
         assert_eq!(rejected.pointer.as_deref(), Some("/genesis"));

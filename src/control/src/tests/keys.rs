@@ -63,12 +63,7 @@ async fn keys_in_use_are_counted() {
     let quotas = QuotaChanges::default();
     service.organizations.create(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
     for app_id in ["a", "b"] {
-        let new = super::super::formations::NewFormation {
-            app_id: app_id.to_owned(),
-            enrollment_policy: peat_gateway_state::record::EnrollmentPolicy::Open,
-            static_peers: Vec::new(),
-            enrollment: None,
-        };
+        let new = new_formation(app_id, EnrollmentPolicy::Open);
         service.formations.create(&call(), "acme", new).await.unwrap();
     }
     let counted = service.keys.usage(&call()).await.unwrap().value;

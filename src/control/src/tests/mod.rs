@@ -1,7 +1,5 @@
 //! Service tests that run the real `apply`, without consensus.
 
-#![expect(deprecated, reason = "these tests also cover the released requests")]
-
 mod audit;
 mod enrollment;
 mod events;
@@ -13,11 +11,15 @@ mod sinks;
 
 use std::sync::Arc;
 
+use peat_gateway_api_types::{FormationSpec, Policy};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_keys::{Kek, Keyring};
 use peat_gateway_state::command::{Idempotency, QuotaChanges};
 use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::record::EnrollmentPolicy;
 use peat_gateway_state::{Command, query};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 use super::audit::search::Search;
 use super::documents::ReadOptions;
@@ -33,6 +35,15 @@ async fn service() -> (Service, Arc<Memory>) {
     let quotas = QuotaChanges::default();
     service.organizations.create(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
     (service, cluster)
+}
+
+/// Returns the spec of a request with this body.
+fn spec<T: DeserializeOwned>(body: Value) -> T {
+    serde_json::from_value(body).unwrap()
+}
+
+pub(crate) fn new_formation(app: &str, policy: EnrollmentPolicy) -> FormationSpec {
+    spec(json!({ "app_id": app, "enrollment_policy": Policy::from(policy) }))
 }
 
 fn keyring() -> Keyring {

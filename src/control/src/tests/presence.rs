@@ -9,7 +9,7 @@ use peat_gateway_state::command::{
 };
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::record::{
-    EnrollmentPolicy, Formation, LinkReport, Peer, PeerLink, SealedSecret, Tier, permission,
+    Formation, LinkReport, Peer, PeerLink, SealedSecret, Tier, permission,
 };
 use peat_gateway_state::{Space, codec, keys};
 
@@ -18,7 +18,6 @@ use super::*;
 use crate::devices::monitor::{Observed, look};
 use crate::devices::roster::Roster;
 use crate::enrollment::certificates::NewCertificate;
-use crate::formations::FormationChanges;
 
 const IDS: (&str, &str) = ("acme", "alpha");
 const INTERVAL_MS: u64 = 30_000;
@@ -210,9 +209,8 @@ async fn name_follows_its_device_through_a_rotation() {
     let old = site.key("unit-1").await;
     site.heartbeat("unit-1");
     site.visit(old, 180_000).await;
-    let enrollment_policy = Some(EnrollmentPolicy::Controlled);
-    let changes = FormationChanges { enrollment_policy, ..FormationChanges::default() };
-    site.service.formations.update(&call(), "acme", "alpha", None, changes).await.unwrap();
+    let changes = spec(json!({ "enrollment_policy": Policy::Controlled }));
+    site.service.formations.update(&call(), ("acme", "alpha"), None, changes).await.unwrap();
     site.service.formations.rotate(&call(), IDS, RotationBody::default()).await.unwrap();
     assert_eq!(site.states().await, ["unit-1 silent heartbeat_overdue"]);
     site.advance(INTERVAL_MS).await;
@@ -283,11 +281,11 @@ async fn contact_is_expected_of_a_brief_visitor_on_each_of_the_grounds() {
             "heartbeat by key" => site.heartbeat(&key.to_string()),
             "static peer" | "static peer by key" => {
                 let id = if grounds == "static peer" { "unit-1".into() } else { key.to_string() };
-                let static_peers = Some(vec![format!("{id}@192.0.2.1:5")]);
-                let changes = FormationChanges { static_peers, ..FormationChanges::default() };
+                let static_peers = [format!("{id}@192.0.2.1:5")];
+                let changes = spec(json!({ "static_peers": static_peers }));
                 site.service
                     .formations
-                    .update(&call(), "acme", "alpha", None, changes)
+                    .update(&call(), ("acme", "alpha"), None, changes)
                     .await
                     .unwrap();
             }

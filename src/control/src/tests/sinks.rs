@@ -1,10 +1,8 @@
 use std::sync::atomic::Ordering;
 
+use peat_gateway_api_types::{SinkSpec, Start};
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
-use peat_gateway_state::record::{EnrollmentPolicy, Redaction, SinkFilter, SinkKind, SinkStart};
 
-use super::super::formations::NewFormation;
-use super::super::sinks::{NewSink, SinkChanges};
 use super::*;
 
 const URL: &str = "https://example.com/hook";
@@ -12,23 +10,20 @@ const URL: &str = "https://example.com/hook";
 const CREDS: &str = "-----BEGIN NATS USER JWT-----\\neyJ0\\n------END NATS USER JWT------\\n\\n-----BEGIN USER NKEY \
                      SEED-----\\nSUAAAB\\n------END USER NKEY SEED------\\n";
 
-pub(super) fn webhook(url: &str, credentials: Option<SinkCredentials>) -> NewSink {
-    NewSink {
-        sink_type: SinkKind::Webhook { url: url.to_owned() },
-        filter: SinkFilter::default(),
-        start: SinkStart::Now,
-        credentials,
-        order: None,
-        attempts_max: None,
-        name: None,
-        unwrap_value: None,
-        payload: None,
-        redaction: None,
-    }
+fn sink(sink_type: &Value, credentials: Option<Value>) -> SinkSpec {
+    spec(json!({ "sink_type": sink_type, "credentials": credentials, "start": Start::Now }))
 }
 
-fn bearer(token: &str) -> SinkCredentials {
-    SinkCredentials { bearer_token: Some(SecretText::new(token)), ..SinkCredentials::default() }
+pub(super) fn webhook(url: &str, credentials: Option<Value>) -> SinkSpec {
+    sink(&json!({ "Webhook": { "url": url } }), credentials)
+}
+
+fn nats() -> Value {
+    json!({ "Nats": { "url": "", "subject_prefix": "cdc" } })
+}
+
+fn bearer(token: &str) -> Value {
+    json!({ "bearer_token": token })
 }
 
 async fn stored(cluster: &Memory, sink: &str) -> (SinkCredentials, u64) {
@@ -52,7 +47,7 @@ async fn a_webhook_gets_a_signing_secret_that_is_shown_once() {
     assert_eq!((credentials.signing_secrets.first(), version), (Some(&secret), 1));
     assert!(standardwebhooks::Webhook::new(secret.expose()).is_ok());
 
-    let given = SinkCredentials { signing_secrets: vec![secret], ..SinkCredentials::default() };
+    let given = json!({ "signing_secret": secret.expose() });
     let made = service.sinks.create(&call(), "acme", webhook(URL, Some(given))).await.unwrap();
     assert!(made.value.signing_secret.is_none());
 }
@@ -81,8 +76,8 @@ async fn new_credentials_replace_the_old_but_keep_the_signing_secret() {
     let made = service.sinks.create(&call(), "acme", webhook(URL, Some(bearer("one")))).await;
     let made = made.unwrap().value;
     let id = made.sink.sink_id.as_str();
-    let changes = SinkChanges { credentials: Some(bearer("two")), ..SinkChanges::default() };
-    let changed = service.sinks.update(&call(), "acme", id, None, changes).await.unwrap().value;
+    let changes = spec(json!({ "credentials": bearer("two") }));
+    let changed = service.sinks.update(&call(), ("acme", id), None, changes).await.unwrap().value;
     assert!(changed.signing_secret.is_none());
     let (credentials, version) = stored(&cluster, id).await;
     assert_eq!(version, 2);
@@ -96,14 +91,13 @@ async fn a_hash_key_is_generated_when_hashing_starts_and_outlives_other_credenti
     let made = service.sinks.create(&call(), "acme", webhook(URL, Some(bearer("one")))).await;
     let id = made.unwrap().value.sink.sink_id.as_str().to_owned();
     assert_eq!(stored(&cluster, &id).await.0.hash_key, None);
-    let redaction = Some(Redaction { drop: Vec::new(), hash: vec!["email".to_owned()] });
-    let changes = SinkChanges { redaction, ..SinkChanges::default() };
-    service.sinks.update(&call(), "acme", &id, None, changes).await.unwrap();
+    let changes = spec(json!({ "redact": { "hash": ["email"] } }));
+    service.sinks.update(&call(), ("acme", &id), None, changes).await.unwrap();
     let (first, _) = stored(&cluster, &id).await;
     assert!(first.hash_key.is_some());
-    assert_eq!(first.bearer_token, bearer("one").bearer_token);
-    let changes = SinkChanges { credentials: Some(bearer("two")), ..SinkChanges::default() };
-    service.sinks.update(&call(), "acme", &id, None, changes).await.unwrap();
+    assert_eq!(first.bearer_token, Some(SecretText::new("one")));
+    let changes = spec(json!({ "credentials": bearer("two") }));
+    service.sinks.update(&call(), ("acme", &id), None, changes).await.unwrap();
     assert_eq!(stored(&cluster, &id).await.0.hash_key, first.hash_key);
 }
 
@@ -112,20 +106,17 @@ async fn a_sink_that_moves_to_another_server_needs_its_credentials_again() {
     let (service, _) = service().await;
     let made = service.sinks.create(&call(), "acme", webhook(URL, Some(bearer("one")))).await;
     let id = made.unwrap().value.sink.sink_id.as_str().to_owned();
-    let to = |url: &str| SinkChanges {
-        sink_type: Some(SinkKind::Webhook { url: url.to_owned() }),
-        ..SinkChanges::default()
-    };
-    let same = service.sinks.update(&call(), "acme", &id, None, to("https://example.com/b")).await;
+    let to = |url: &str| spec::<SinkSpec>(json!({ "sink_type": { "Webhook": { "url": url } } }));
+    let same =
+        service.sinks.update(&call(), ("acme", &id), None, to("https://example.com/b")).await;
     assert!(same.is_ok());
-    let moved = service.sinks.update(&call(), "acme", &id, None, to("https://evil.test/")).await;
+    let moved = service.sinks.update(&call(), ("acme", &id), None, to("https://evil.test/")).await;
     assert_eq!(code_of(moved), "credentials_required");
-    let given =
-        SinkChanges { credentials: Some(bearer("two")), ..to("https://other.example/hook") };
-    assert!(service.sinks.update(&call(), "acme", &id, None, given).await.is_ok());
-    let nats = SinkKind::Nats { url: String::new(), subject_prefix: "cdc".to_owned() };
-    let other = SinkChanges { sink_type: Some(nats), ..SinkChanges::default() };
-    let other = service.sinks.update(&call(), "acme", &id, None, other).await.unwrap_err();
+    let mut given = to("https://other.example/hook");
+    given.credentials = Some(spec(bearer("two")));
+    assert!(service.sinks.update(&call(), ("acme", &id), None, given).await.is_ok());
+    let other = spec(json!({ "sink_type": nats() }));
+    let other = service.sinks.update(&call(), ("acme", &id), None, other).await.unwrap_err();
     assert!(["sink_type_immutable", "credentials_required"].contains(&other.code.as_ref()));
 }
 
@@ -134,15 +125,15 @@ async fn a_sink_is_paused_resumed_watched_and_deleted() {
     let (service, _) = service().await;
     let made = service.sinks.create(&call(), "acme", webhook(URL, None)).await.unwrap().value;
     let id = made.sink.sink_id.as_str();
-    let pause = SinkChanges { enabled: Some(false), ..SinkChanges::default() };
-    let paused = service.sinks.update(&call(), "acme", id, Some(made.sink.revision), pause).await;
+    let pause = spec::<SinkSpec>(json!({ "enabled": false }));
+    let paused = service.sinks.update(&call(), ("acme", id), Some(made.sink.revision), pause).await;
     assert!(!paused.unwrap().value.sink.enabled);
-    let resume = SinkChanges { enabled: Some(true), ..SinkChanges::default() };
+    let resume = spec::<SinkSpec>(json!({ "enabled": true }));
     let late =
-        service.sinks.update(&call(), "acme", id, Some(made.sink.revision), resume.clone()).await;
+        service.sinks.update(&call(), ("acme", id), Some(made.sink.revision), resume.clone()).await;
     assert_eq!(code_of(late), "precondition_failed");
     assert!(
-        service.sinks.update(&call(), "acme", id, None, resume).await.unwrap().value.sink.enabled
+        service.sinks.update(&call(), ("acme", id), None, resume).await.unwrap().value.sink.enabled
     );
     let progress = service.sinks.progress(&call(), "acme", id).await.unwrap().value;
     assert_eq!((progress.head, progress.lag), (0, 0));
@@ -154,24 +145,24 @@ async fn a_sink_is_paused_resumed_watched_and_deleted() {
 #[tokio::test]
 async fn invalid_credentials_are_rejected_with_a_field_pointer() {
     let (service, _) = service().await;
-    let given = |json: &str| serde_json::from_str::<SinkCredentials>(json).unwrap();
-    let web = SinkKind::Webhook { url: URL.to_owned() };
-    let nats = SinkKind::Nats { url: String::new(), subject_prefix: "cdc".to_owned() };
-    let file = SinkKind::File { name: "a".to_owned() };
-    let short = r#"{"signing_secrets":["whsec_c2hvcnQ="]}"#;
+    let given = |json: &str| serde_json::from_str::<Value>(json).unwrap();
+    let web = json!({ "Webhook": { "url": URL } });
+    let nats = nats();
+    let file = json!({ "File": { "name": "a" } });
+    let short = r#"{"signing_secret":"whsec_c2hvcnQ="}"#;
     let cases = [
         (&web, r#"{"user":"u:v","password":"p"}"#, "/credentials/user"),
         (&web, r#"{"token":"t"}"#, "/credentials/token"),
         (&web, short, "/credentials/signing_secret"),
-        (&web, r#"{"signing_secrets":["c2hvcnQ="]}"#, "/credentials/signing_secret"),
-        (&web, r#"{"bearer":""}"#, "/credentials/bearer_token"),
-        (&web, r#"{"bearer":"a\r\nb"}"#, "/credentials/bearer_token"),
+        (&web, r#"{"signing_secret":"c2hvcnQ="}"#, "/credentials/signing_secret"),
+        (&web, r#"{"bearer_token":""}"#, "/credentials/bearer_token"),
+        (&web, r#"{"bearer_token":"a\r\nb"}"#, "/credentials/bearer_token"),
         (&web, r#"{"headers":{"Host":"a"}}"#, "/credentials/headers"),
         (&web, r#"{"headers":{"webhook-id":"a"}}"#, "/credentials/headers"),
         (&web, r#"{"headers":{"a b":"a"}}"#, "/credentials/headers"),
         (&web, r#"{"headers":{"a":"b\nc"}}"#, "/credentials/headers"),
-        (&web, r#"{"bearer":"t","headers":{"authorization":"x"}}"#, "/credentials/headers"),
-        (&nats, r#"{"signing_secrets":["x"]}"#, "/credentials/signing_secret"),
+        (&web, r#"{"bearer_token":"t","headers":{"authorization":"x"}}"#, "/credentials/headers"),
+        (&nats, r#"{"signing_secret":"x"}"#, "/credentials/signing_secret"),
         (&nats, r#"{"user":"u"}"#, "/credentials/user"),
         (&nats, r#"{"user":"u","password":"p","token":"t"}"#, "/credentials"),
         (&nats, r#"{"headers":{"a":"b"}}"#, "/credentials/headers"),
@@ -181,21 +172,20 @@ async fn invalid_credentials_are_rejected_with_a_field_pointer() {
         (&file, r#"{"token":"t"}"#, "/credentials/token"),
     ];
     for (kind, json, pointer) in cases {
-        let new = NewSink { sink_type: kind.clone(), ..webhook(URL, Some(given(json))) };
+        let new = sink(kind, Some(given(json)));
         let error = service.sinks.create(&call(), "acme", new).await.unwrap_err();
         assert_eq!(error.pointer.as_deref(), Some(pointer), "{json}");
         assert_eq!(error.code, "invalid_credentials");
     }
     let creds = format!(r#"{{"creds":"{CREDS}"}}"#);
     for (kind, json) in [
-        (&web, r#"{"bearer":"t","headers":{"X-Key":"v"}}"#),
+        (&web, r#"{"bearer_token":"t","headers":{"X-Key":"v"}}"#),
         (&nats, r#"{"user":"u","password":"p"}"#),
         (&nats, creds.as_str()),
         (&file, "{}"),
     ] {
-        let credentials = given(json);
-        let new = NewSink { sink_type: kind.clone(), ..webhook(URL, Some(credentials.clone())) };
-        service.sinks.create(&call(), "acme", new).await.unwrap();
+        service.sinks.create(&call(), "acme", sink(kind, Some(given(json)))).await.unwrap();
+        let credentials = crate::sinks::sink_credentials(spec(given(json)));
         assert_eq!(SinkCredentials::from_json(&credentials.encode()).unwrap(), credentials);
         assert!(!format!("{credentials:?}").contains("\"u\""));
     }
@@ -207,7 +197,8 @@ fn credentials_are_encoded_in_the_format_that_delivery_reads() {
     let credentials = SinkCredentials {
         signing_secrets: vec![SecretText::new("whsec_x")],
         headers: [("X-Team".to_owned(), SecretText::new("blue"))].into(),
-        ..bearer("t")
+        bearer_token: Some(SecretText::new("t")),
+        ..SinkCredentials::default()
     };
     let sealed = String::from_utf8(credentials.encode().to_vec()).unwrap();
     let expected = r#"{"signing_secrets":["whsec_x"],"bearer":"t","headers":{"X-Team":"blue"}}"#;
@@ -217,24 +208,11 @@ fn credentials_are_encoded_in_the_format_that_delivery_reads() {
 #[tokio::test]
 async fn credentials_cannot_be_removed() {
     let (service, _) = service().await;
-    let token = SecretText::new("t");
-    let new = NewSink {
-        unwrap_value: None,
-        payload: None,
-        redaction: None,
-        name: None,
-        sink_type: SinkKind::Nats { url: String::new(), subject_prefix: "cdc".to_owned() },
-        filter: SinkFilter::default(),
-        start: SinkStart::Now,
-        credentials: Some(SinkCredentials { token: Some(token), ..SinkCredentials::default() }),
-        order: None,
-        attempts_max: None,
-    };
+    let new = sink(&nats(), Some(json!({ "token": "t" })));
     let made = service.sinks.create(&call(), "acme", new).await.unwrap().value;
-    let none =
-        SinkChanges { credentials: Some(SinkCredentials::default()), ..SinkChanges::default() };
+    let none = spec(json!({ "credentials": {} }));
     let id = made.sink.sink_id.as_str();
-    let rejected = service.sinks.update(&call(), "acme", id, None, none).await;
+    let rejected = service.sinks.update(&call(), ("acme", id), None, none).await;
     assert_eq!(code_of(rejected), "invalid_credentials");
 }
 
@@ -248,12 +226,7 @@ async fn editor_and_shell_artifacts_in_credentials_are_normalized_before_encrypt
     assert_eq!(credentials.bearer_token.unwrap().expose(), "t");
 
     let file: String = serde_json::from_str(&format!("\"{CREDS}\"")).unwrap();
-    let creds = Some(SecretText::new(file.trim_end()));
-    let new = NewSink {
-        sink_type: SinkKind::Nats { url: String::new(), subject_prefix: "cdc".to_owned() },
-        credentials: Some(SinkCredentials { creds, ..SinkCredentials::default() }),
-        ..webhook(URL, None)
-    };
+    let new = sink(&nats(), Some(json!({ "creds": file.trim_end() })));
     let made = service.sinks.create(&call(), "acme", new).await.unwrap().value;
     let (credentials, _) = stored(&cluster, made.sink.sink_id.as_str()).await;
     assert_eq!(credentials.creds.unwrap().expose(), file);
@@ -262,23 +235,18 @@ async fn editor_and_shell_artifacts_in_credentials_are_normalized_before_encrypt
 #[tokio::test]
 async fn filter_that_can_never_match_is_rejected_with_the_reason() {
     let (service, _) = service().await;
-    let filter = |app: &str, collection: &str| SinkFilter {
-        app_ids: vec![app_id(app).unwrap()],
-        collections: vec![collection.to_owned()],
-        ..SinkFilter::default()
+    let filter =
+        |app: &str, collection: &str| json!({ "app_ids": [app], "collections": [collection] });
+    let create = async |filter| {
+        let mut new = webhook(URL, None);
+        new.filter = Some(spec(filter));
+        service.sinks.create(&call(), "acme", new).await
     };
-    let new = |filter| NewSink { filter, ..webhook(URL, None) };
-    let create = async |filter| service.sinks.create(&call(), "acme", new(filter)).await;
     let rejected = create(filter("alpha", "units")).await.unwrap_err();
     assert_eq!(rejected.pointer.as_deref(), Some("/filter/app_ids/0"));
     assert!(rejected.detail.contains("no formation 'alpha'"), "{}", rejected.detail);
 
-    let alpha = NewFormation {
-        app_id: "alpha".to_owned(),
-        enrollment_policy: EnrollmentPolicy::Open,
-        static_peers: Vec::new(),
-        enrollment: None,
-    };
+    let alpha = new_formation("alpha", EnrollmentPolicy::Open);
     service.formations.create(&call(), "acme", alpha).await.unwrap();
     let rejected = create(filter("alpha", "units:1")).await.unwrap_err();
     assert_eq!(rejected.pointer.as_deref(), Some("/filter/collections/0"));
@@ -287,10 +255,10 @@ async fn filter_that_can_never_match_is_rejected_with_the_reason() {
     // A sink can still be updated after a formation in its filter is deleted.
     service.formations.delete(&call(), "acme", "alpha", None).await.unwrap();
     let id = made.sink.sink_id.as_str();
-    let changes = |filter| SinkChanges { filter: Some(filter), ..SinkChanges::default() };
+    let changes = |filter: Value| spec(json!({ "filter": filter }));
     let kept = changes(filter("alpha", "tracks"));
-    assert!(service.sinks.update(&call(), "acme", id, None, kept).await.is_ok());
+    assert!(service.sinks.update(&call(), ("acme", id), None, kept).await.is_ok());
     let other = changes(filter("beta", "tracks"));
-    let rejected = service.sinks.update(&call(), "acme", id, None, other).await;
+    let rejected = service.sinks.update(&call(), ("acme", id), None, other).await;
     assert_eq!(code_of(rejected), "invalid_filter");
 }

@@ -223,12 +223,8 @@ mod tests {
             registry.set_source(kind, move || vec![Problem::new(kind, message.into())]);
         }
         registry.report(ProblemKind::SINKS, Some("1 suspended".into()));
-        registry.set("custom", Some("broken".into()));
-        assert_eq!(
-            lines(&registry),
-            ["custom: broken", "sinks: 1 suspended", "vault:a is failing"]
-        );
-        assert_eq!(registry.all(), ["custom: broken", "sinks: 1 suspended"]);
+        registry.report(ProblemKind::CRLS, Some("broken".into()));
+        assert_eq!(lines(&registry), ["crls: broken", "sinks: 1 suspended", "vault:a is failing"]);
     }
 
     #[test]

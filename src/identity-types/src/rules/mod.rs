@@ -11,9 +11,6 @@ use std::fmt;
 pub use evaluate::Truth;
 pub use json::{ConditionError, RuleCondition};
 
-#[doc(hidden)]
-pub use crate::compat::rules::*;
-
 /// A validated condition. It is built from [`RuleCondition`], and displays as human-readable text.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Condition(Node);

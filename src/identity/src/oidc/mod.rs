@@ -59,9 +59,6 @@ pub use peat_gateway_identity_types::oidc::{
 pub use refresh::Refreshed;
 pub use token::{Logout, Token};
 
-#[doc(hidden)]
-pub use crate::compat::check_url;
-
 /// The values that bind a provider's response to the browser that started the sign-in. All except
 /// `redirect_uri` must be unguessable.
 pub struct Attempt {

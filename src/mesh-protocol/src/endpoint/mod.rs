@@ -24,6 +24,3 @@ pub use mesh_endpoint::{
     BindError, CONNECT_ATTEMPTS_MAX, CONNECT_RETRY_DELAY, CONNECT_TIMEOUT, MeshEndpoint,
     PeerAddress, SYNC_ALPN,
 };
-
-#[doc(hidden)]
-pub use crate::compat::endpoint::*;

@@ -58,9 +58,6 @@ use replica::Replica;
 use saved::Saver;
 pub use status::{DocumentState, Status};
 
-#[doc(hidden)]
-pub use crate::compat::node::*;
-
 /// Retry limit and delay for rebinding the UDP port when a device comes back online.
 const REBIND_ATTEMPTS_MAX: u32 = 50;
 const REBIND_DELAY: Duration = Duration::from_millis(100);

@@ -24,9 +24,6 @@ use super::document::Form;
 use super::released::breaker::FAILURES_MAX;
 use crate::dialect::Dialect;
 
-#[doc(hidden)]
-pub use crate::compat::node_profile::*;
-
 /// The number of concurrent streams per connection that released library versions accept.
 pub const RELEASED_STREAMS_MAX: u32 = 100;
 /// The connection idle timeout of peat-mesh 0.6.

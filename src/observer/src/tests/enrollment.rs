@@ -1,19 +1,17 @@
 //! Devices that enroll over the mesh protocol get the same decisions as over HTTP.
 
-#![expect(deprecated, reason = "these tests also cover the released requests")]
-
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ed25519_dalek::{Signer as _, SigningKey};
+use peat_gateway_api_types::FormationSpec;
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::enrollment::certificates::RevocationRequest;
 use peat_gateway_control::enrollment::proof::{Proof, Purpose, statement};
 use peat_gateway_control::enrollment::requests::Approval;
 use peat_gateway_control::enrollment::tokens::NewToken;
 use peat_gateway_control::enrollment::{Admission, Applicant};
-use peat_gateway_control::formations::NewFormation;
 use peat_gateway_control::memory::Memory;
 use peat_gateway_control::{Call, Caller, Error, Kind, Service, Settings};
 use peat_gateway_host::clock::unix_ms;
@@ -63,12 +61,9 @@ impl Gateway {
         let keyring = Keyring::local(Kek::from_bytes(&[9; 32]));
         let service = Service::over(Arc::new(Memory::start()), keyring, Settings::default());
         service.organizations.create(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
-        let new = NewFormation {
-            app_id: "alpha".to_owned(),
-            enrollment_policy: policy,
-            static_peers: Vec::new(),
-            enrollment: None,
-        };
+        let mut new = FormationSpec::default();
+        new.app_id = Some("alpha".to_owned());
+        new.enrollment_policy = Some(policy.into());
         let formation = service.formations.create(&call(), "acme", new).await.unwrap().value;
         let handler = EnrollmentHandler {
             enrollment: Arc::new(service.enrollment.clone()),

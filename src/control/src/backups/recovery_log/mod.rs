@@ -81,10 +81,6 @@ impl RecoveryLog {
         Self { follower, writer }
     }
 
-    pub(crate) fn replayer(&self) -> &Replayer {
-        &self.follower.replayer
-    }
-
     /// Makes a restored cluster's first attempt to replay the log, before it serves anything. No other cluster waits here.
     pub async fn replay_at_startup(&mut self) {
         let store = self.follower.replayer.store().clone();

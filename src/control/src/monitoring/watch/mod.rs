@@ -30,9 +30,6 @@ use feed::Feed;
 pub use peat_gateway_api_types::ChangedPath;
 pub use watcher::Watcher;
 
-#[doc(hidden)]
-pub use crate::compat::names::watch::*;
-
 /// Changes within this interval are batched into one message.
 const CHANGES_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a reading of the flow or the cluster status is cached for all watchers.

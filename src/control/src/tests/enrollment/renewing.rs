@@ -36,13 +36,8 @@ async fn issued(service: &Service, validity_ms: Option<u64>) -> Certificate {
 }
 
 async fn set_formations_validity(service: &Service, validity_ms: u64) {
-    let enrollment = Some(EnrollmentChanges {
-        certificate_validity_ms: Some(validity_ms),
-        shares_secret: None,
-        ..EnrollmentChanges::default()
-    });
-    let changes = FormationChanges { enrollment, ..FormationChanges::default() };
-    service.formations.update(&call(), "acme", "alpha", None, changes).await.unwrap();
+    let changes = spec(json!({ "enrollment": { "certificate_validity_ms": validity_ms } }));
+    service.formations.update(&call(), ("acme", "alpha"), None, changes).await.unwrap();
 }
 
 /// Enrolls a device whose certificate is due immediately, and whose next one will be valid for a day.

@@ -272,7 +272,7 @@ impl World {
         let spec = json!({"app_id": "alpha", "enrollment": {"mesh_access": "certified", "shares_secret": true, "certificate_validity_ms": 0}});
         let spec: FormationSpec = serde_json::from_value(spec).unwrap();
         let last = query::journal_bounds(&*self.site.view(), &org()).unwrap().last;
-        if service.formations.create_from_spec(&call(), "acme", spec).await.is_err() {
+        if service.formations.create(&call(), "acme", spec).await.is_err() {
             return Ok(());
         }
         let view = self.site.view();
