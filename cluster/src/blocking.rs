@@ -1,6 +1,6 @@
 //! Runs blocking disk I/O off the runtime's worker threads.
 
-use peat_gateway_host::internal::spawn_blocking;
+use peat_gateway_host::blocking::spawn_blocking;
 use tokio::task::JoinError;
 
 /// Runs `work` on a blocking thread and awaits the result. Canceling the caller doesn't stop the work.

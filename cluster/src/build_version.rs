@@ -1,6 +1,6 @@
 //! The version by which a node names its build, which also tells the FIPS build from the standard one.
 
-use peat_gateway_crypto::internal::mode::IS_FIPS;
+use peat_gateway_crypto::mode::IS_FIPS;
 
 /// Build metadata as Semantic Versioning defines it, so that comparisons of versions ignore it.
 const FIPS_SUFFIX: &str = "+fips";

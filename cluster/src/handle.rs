@@ -176,9 +176,6 @@ impl Handle {
     }
 
     /// Returns this node's alarms as problems, each with its cause and its remedy.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn alarm_problems(&self) -> Vec<Problem> {
         self.parts.core.health.problems()
     }
@@ -330,9 +327,6 @@ impl Handle {
     }
 
     /// Returns the voters' names from local state, without calling another node.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn voter_names(&self) -> Vec<String> {
         let membership = self.parts.core.membership();
         let voters = membership.membership().voter_ids();
@@ -379,9 +373,6 @@ impl Handle {
     }
 
     /// Returns the time since this node last heard from a leader, or as the leader from a quorum.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn leader_age(&self) -> Option<Duration> {
         self.parts.core.leader_age()
     }
@@ -439,9 +430,6 @@ impl Handle {
 }
 
 /// What the gateway's other crates need to know about this node's disk and clock.
-///
-/// Internal: not part of the API.
-#[doc(hidden)]
 impl Handle {
     /// Returns the highest log index that this node's disk had at startup, whether or not it was committed.
     pub fn index_at_startup(&self) -> u64 {

@@ -14,8 +14,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use peat_gateway_host::internal::Diagnosis;
-use peat_gateway_host::problems::{Problem, ProblemKind};
+use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind};
 use tokio::sync::watch;
 
 use crate::alarm_kinds::AlarmKind;

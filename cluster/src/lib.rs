@@ -45,7 +45,6 @@ mod evidence;
 pub mod handle;
 pub mod health;
 mod identity;
-pub mod internal;
 pub mod listen;
 pub mod membership;
 pub mod node;
@@ -66,6 +65,8 @@ extern crate self as peat_gateway_cluster;
 #[path = "../tests/it/support/mod.rs"]
 pub(crate) mod support;
 
+pub use alarm_kinds::AlarmKind;
+pub use build_version::{build_version, is_fips_build};
 pub use config::{ClusterConfig, PeerTls, StorageLimits, WriteLimits};
 pub use error::{
     CommonVersionError, LivenessError, PeerTlsError, ProposeError, RaiseError, ReadIndexError,

@@ -29,9 +29,4 @@ pub mod run;
 pub mod settings;
 pub mod terminal;
 
-/// Not part of the API: anything here can change in any release.
-pub mod internal {
-    pub use crate::history::lifecycle::{OperationDone, SubjectSeen};
-    pub use crate::history::streams::{JournalMessage, PathSeen, WatchMessage};
-    pub use crate::porcupine::{Porcupine, PorcupineBuild};
-}
+pub use porcupine::{Porcupine, PorcupineBuild};

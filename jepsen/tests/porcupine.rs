@@ -7,8 +7,8 @@ use std::path::Path;
 
 use peat_gateway_jepsen::check::{Action, Decision, Step, Verdict, search};
 use peat_gateway_jepsen::history::{self, Outcome};
-use peat_gateway_jepsen::internal::{Porcupine, PorcupineBuild};
 use peat_gateway_jepsen::random::Random;
+use peat_gateway_jepsen::{Porcupine, PorcupineBuild};
 
 /// The number of histories given to both checkers.
 const HISTORIES: usize = 400;

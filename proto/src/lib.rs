@@ -19,8 +19,8 @@ pub mod peat {
                 include!("gen/peat.gateway.cluster.v1.rs");
             }
         }
-        /// The transfer of snapshots between nodes. It is exported only from `internal`.
-        pub(crate) mod snapshot {
+        /// The transfer of snapshots between nodes.
+        pub mod snapshot {
             /// The package `peat.gateway.snapshot.v1`.
             pub mod v1 {
                 include!("gen/peat.gateway.snapshot.v1.rs");
@@ -36,10 +36,6 @@ pub mod peat {
     }
 }
 
-/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
-pub mod internal {
-    pub use crate::peat::gateway::snapshot::v1 as snapshot;
-}
-
 pub use peat::gateway::cluster::v1 as cluster;
+pub use peat::gateway::snapshot::v1 as snapshot;
 pub use peat::gateway::stored::v1 as stored;

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_state::VERSION;
-use peat_gateway_state::command::CHECKPOINTS_FROM;
+use peat_gateway_state::version_gates::CHECKPOINTS_FROM;
 use serde_json::{Map, Value, json};
 
 use crate::support::api::Api;

@@ -8,17 +8,16 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use peat_gateway_state::VERSION;
-use peat_gateway_state::command::FIRST_VERSION;
+use peat_gateway_state::version_gates::FIRST_VERSION;
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::compat;
-use crate::support::cli;
 use crate::support::cluster::{BINARY, Cluster};
 use crate::support::load::Load;
 use crate::support::random::seeded_rng;
 use crate::support::runbook::run_page_in;
-use crate::support::{self, previous, wait_for};
+use crate::support::{self, cli, previous, wait_for};
 
 /// Number of concurrent writers while nodes are upgraded.
 const WRITERS: usize = 6;

@@ -188,9 +188,7 @@ impl<'ast> Visit<'ast> for Module<'_> {
     }
 
     fn visit_item_use(&mut self, declaration: &'ast syn::ItemUse) {
-        if !keeps_released_path(declaration) {
-            self.add_use(Vec::new(), &declaration.tree);
-        }
+        self.add_use(Vec::new(), &declaration.tree);
     }
 
     // `pub(in path)` imports nothing.
@@ -200,12 +198,4 @@ impl<'ast> Visit<'ast> for Module<'_> {
         self.paths.insert(path.segments.iter().map(|segment| segment.ident.to_string()).collect());
         visit::visit_path(self, path);
     }
-}
-
-/// Returns whether this is a hidden re-export. It only keeps a released path working, so its module doesn't depend on it.
-fn keeps_released_path(declaration: &syn::ItemUse) -> bool {
-    declaration.attrs.iter().any(|attribute| {
-        attribute.path().is_ident("doc")
-            && attribute.parse_args::<syn::Ident>().is_ok_and(|argument| argument == "hidden")
-    })
 }

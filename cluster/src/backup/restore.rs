@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use peat_gateway_state::apply::restore::{Backup, Facts};
 use peat_gateway_state::command::Actor;
 use peat_gateway_state::ids::NodeId;

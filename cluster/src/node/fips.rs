@@ -1,9 +1,10 @@
 //! What a node's build and the cluster's state together allow.
 
-use peat_gateway_crypto::internal::mode::IS_FIPS;
-use peat_gateway_host::internal::Diagnosis;
-use peat_gateway_state::internal::{APPROVED_FORMS_FROM, requires_fips};
+use peat_gateway_crypto::mode::IS_FIPS;
+use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_state::query;
+use peat_gateway_state::query::requires_fips;
+use peat_gateway_state::version_gates::APPROVED_FORMS_FROM;
 
 use super::core::Core;
 use crate::alarm_kinds::AlarmKind;

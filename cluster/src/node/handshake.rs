@@ -7,7 +7,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use peat_gateway_proto::cluster as proto;
 use thiserror::Error;
 use tonic::{Code, Extensions, Request, Status};

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use openraft::Snapshot;
-use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_proto::cluster as proto;
-use peat_gateway_proto::internal::snapshot::{SnapshotPart, SnapshotPartResponse};
+use peat_gateway_proto::snapshot::{SnapshotPart, SnapshotPartResponse};
 use peat_gateway_proto::stored::SnapshotHeader;
 use tokio::time::{Instant, sleep};
 use tonic::{Status, Streaming};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -96,9 +96,6 @@ impl Node {
     ///
     /// # Errors
     /// Same as [`Node::start`].
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn start_guarded(
         config: ClusterConfig,
         has_destination: bool,

@@ -9,8 +9,8 @@ use openraft::{Instant as _, ServerState};
 use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::stored::VoterSet;
 use peat_gateway_state::VERSION;
-use peat_gateway_state::command::FIRST_VERSION;
 use peat_gateway_state::ids::{Hash32, NodeId};
+use peat_gateway_state::version_gates::FIRST_VERSION;
 use tonic::{Response, Status};
 
 use super::core::Core;

@@ -9,8 +9,8 @@
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
-use peat_gateway_state::command::FIRST_VERSION;
 use peat_gateway_state::record::Upgrade as Who;
+use peat_gateway_state::version_gates::FIRST_VERSION;
 use peat_gateway_state::{Command, Envelope, VERSION, query};
 use tokio_util::sync::CancellationToken;
 

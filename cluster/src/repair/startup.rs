@@ -25,9 +25,6 @@ pub(crate) fn with_advice(error: OpenError, data_dir: &Path) -> StartError {
 impl StartError {
     /// Describes this error for an operator. Unlike `Display`, this has advice for [`StartError::LostSyncedRecords`], which
     /// has no field for it. Blocks.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn describe_with_advice(&self, data_dir: &Path) -> String {
         let StartError::LostSyncedRecords { found, synced } = self else { return chain(self) };
         format!("{}. Check the disk; {}", describe_lost_records(*found, *synced), examine(data_dir))

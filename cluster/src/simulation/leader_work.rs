@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use peat_gateway_state::command::{
     AppendChanges, CommitCursors, CreateFormation, CreateOrganization, CreateSink, CursorAdvance,
-    DocumentBatch, EventBody, FIRST_VERSION, Fence, InitializeCluster, NewEvent, RowForm,
-    SequencedEvent,
+    DocumentBatch, EventBody, Fence, InitializeCluster, NewEvent, RowForm, SequencedEvent,
 };
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::record::{
     ClusterSettings, EnrollmentPolicy, OrganizationQuotas, SealedSecret, SinkFilter, SinkKind,
     SinkStart,
 };
+use peat_gateway_state::version_gates::FIRST_VERSION;
 use peat_gateway_state::{Command, Envelope, Outcome, RejectionKind, query};
 
 use super::history::{History, LeaderWork};

@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use peat_gateway_state::VERSION;
-use peat_gateway_state::command::FIRST_VERSION;
+use peat_gateway_state::version_gates::FIRST_VERSION;
 use rustix::fs::FlockOperation;
 
 use super::error::{OpenError, StoreError, describe_failure, is_full, is_restriction};

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_state::ids::Hash32;
 use rocksdb::properties::{BACKGROUND_ERRORS, IS_WRITE_STOPPED};
 use tokio::sync::watch;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
 use std::{fs, io};
 
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use peat_gateway_proto::stored as proto;
 use peat_gateway_state::{Family, codec};
 use prost::Message;

@@ -6,9 +6,9 @@
 
 use std::sync::Arc;
 
-use peat_gateway_state::command::FIRST_VERSION;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::space::{ReadError, Reader, Space};
+use peat_gateway_state::version_gates::FIRST_VERSION;
 use peat_gateway_state::{Family, query};
 use rocksdb::{BoundColumnFamily, ReadOptions, SnapshotWithThreadMode};
 use self_cell::self_cell;

@@ -10,7 +10,7 @@ use hyper_util::rt::TokioIo;
 use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::cluster::cluster_client::ClusterClient;
 use peat_gateway_proto::cluster::raft_client::RaftClient;
-use peat_gateway_proto::internal::snapshot::snapshots_client::SnapshotsClient;
+use peat_gateway_proto::snapshot::snapshots_client::SnapshotsClient;
 use thiserror::Error;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Request, Status};

@@ -17,7 +17,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use openraft::raft::SnapshotResponse;
 use openraft::type_config::alias::SnapshotOf;
-use peat_gateway_proto::internal::snapshot as proto;
+use peat_gateway_proto::snapshot as proto;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 

@@ -11,7 +11,7 @@
 use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::Bytes;
-use peat_gateway_crypto::internal::cluster_token::{Form, Proof, Token};
+use peat_gateway_crypto::cluster_token::{Form, Proof, Token};
 use tonic::metadata::{MetadataMap, MetadataValue};
 
 const HMAC_PROOF: &str = "peat-token-proof-bin";

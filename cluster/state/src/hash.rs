@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
-use peat_gateway_crypto::internal::{checksum, sha256};
+use peat_gateway_crypto::{checksum, sha256};
 
 use crate::ids::Hash32;
 use crate::space::Space;

@@ -155,9 +155,6 @@ impl AppId {
     }
 
     /// Like [`AppId::parse`], for another field whose values follow the same rules.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn parse_field(field: &str, text: &str) -> Result<Self, InvalidId> {
         check_name(text).map_err(|error| InvalidId::new(field, error))?;
         Ok(Self(text.to_owned()))

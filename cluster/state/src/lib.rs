@@ -28,13 +28,12 @@
 
 pub mod apply;
 pub mod audit;
-mod audit_text;
+pub mod audit_text;
 pub mod codec;
 pub mod command;
-mod description;
+pub mod description;
 pub mod hash;
 pub mod ids;
-pub mod internal;
 pub mod keys;
 mod memory_rows;
 pub mod outcome;
@@ -43,10 +42,11 @@ pub mod record;
 pub mod rejection;
 mod snapshot_error;
 pub mod space;
-mod version_gates;
+pub mod version_gates;
 
 pub use apply::{Applied, EntryPosition, apply};
 pub use command::{Actor, Command, Envelope};
+pub use memory_rows::MemoryRows;
 pub use outcome::{Outcome, Rejection, RejectionKind};
 pub use snapshot_error::SnapshotError;
 pub use space::{Family, ReadError, Reader, Space};

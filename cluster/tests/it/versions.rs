@@ -4,14 +4,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::support::{Cluster, TIMEOUT, actor, at_least, wait, write};
 use peat_gateway_cluster::{Handle, Leadership, ProposeError, RaiseError};
-use peat_gateway_state::command::{
-    CreateFormation, DeleteFormation, FIRST_VERSION, Fence, RecordPeers,
-};
+use peat_gateway_state::command::{CreateFormation, DeleteFormation, Fence, RecordPeers};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{
     AuditAction, EnrollmentPolicy, Formation, Peer, PeerDialect, SealedSecret,
 };
+use peat_gateway_state::version_gates::FIRST_VERSION;
 use peat_gateway_state::{Command, Envelope, Outcome, VERSION, query};
 
 fn acme() -> OrgId {

@@ -25,13 +25,13 @@ use serde::{Deserialize, Serialize};
 
 pub use destinations::{DocumentSeen, Images, RepairSeen, TableSeen};
 pub use edn::edn;
-pub(crate) use lifecycle::{OperationDone, SubjectSeen};
+pub use lifecycle::{OperationDone, SubjectSeen};
 pub use observed::{
     AuditEntry, AuditPage, CanaryScan, CompletenessSeen, ContentSeen, CursorSeen, Delivery,
     Enrollment, EntitySeen, FaultSeen, MemberSeen, ProcessSeen, Written,
 };
 pub use pairs::{Operation, Outcome, operations};
-pub(crate) use streams::{JournalMessage, PathSeen, WatchMessage};
+pub use streams::{JournalMessage, PathSeen, WatchMessage};
 pub use versions::{RelayedSeen, VersionShown, VersionsWritten};
 
 /// One line of a history.

@@ -6,7 +6,6 @@
 pub mod audit;
 pub mod derived_names;
 pub mod exact_json;
-pub mod internal;
 pub mod invisible_chars;
 pub mod join;
 mod natural_order;
@@ -15,7 +14,7 @@ pub mod query;
 mod ranges;
 pub mod statements;
 mod strict;
-mod times;
+pub mod times;
 
 mod destinations;
 mod reports;
@@ -23,6 +22,10 @@ mod resources;
 mod specs;
 
 pub use destinations::*;
+pub use natural_order::natural_key;
+pub use provider_fields::REMOVE_CLIENT_SECRET;
+pub use ranges::{OutOfRange, check_ranges};
 pub use reports::*;
 pub use resources::*;
 pub use specs::*;
+pub use strict::{Checked, Strict, UnknownField};

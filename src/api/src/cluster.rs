@@ -5,8 +5,7 @@ use peat_gateway_api_types::query::{ClockResetQuery, ReleaseQuery};
 use peat_gateway_api_types::{
     ClusterView, RecoveryLogView, ReleaseEffect, SecuritySettings, SettingsPatch, SettingsView,
 };
-use peat_gateway_state::command::UpdateSettings;
-use peat_gateway_state::internal::ChangeClock;
+use peat_gateway_state::command::{ChangeClock, UpdateSettings};
 use serde_json::{Map, Value};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;

@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::DeletionPreview;
 use peat_gateway_api_types::query::DryRunQuery;
-use peat_gateway_control::removal::Part;
+use peat_gateway_control::organizations::removal::Part;
 
 use super::Api;
 use super::request::{Empty, WriteRequestWithQuery};

@@ -7,10 +7,10 @@ use peat_gateway_api_types::query::{ListQuery, PeersQuery, UnitsQuery};
 use peat_gateway_api_types::{
     DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate, RelayView,
 };
+use peat_gateway_control::documents::devices_csv;
 use peat_gateway_control::documents::queries::Format;
-use peat_gateway_control::internal::devices_csv;
 use peat_gateway_control::{Call, Error, Page, Reply};
-use peat_gateway_host::internal::spawn_blocking;
+use peat_gateway_host::blocking::spawn_blocking;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

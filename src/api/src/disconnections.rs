@@ -4,7 +4,7 @@ use axum::extract::State;
 use peat_gateway_api_types::AffectedDevice;
 use peat_gateway_api_types::query::AffectedDevicesQuery;
 use peat_gateway_control::Error;
-use peat_gateway_control::disconnections::Action;
+use peat_gateway_control::devices::disconnections::Action;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use peat_gateway_control::Error;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 
 use super::problem::Failure;
 

@@ -8,7 +8,7 @@ use peat_gateway_api_types::{
     FormationSpec, FormationView, GatewayIdentity,
 };
 use peat_gateway_control::Reply;
-use peat_gateway_control::removal::Part;
+use peat_gateway_control::organizations::removal::Part;
 use peat_gateway_state::record::{Formation, FormationStatus};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;

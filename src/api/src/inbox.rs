@@ -10,9 +10,9 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_control::enrollment::inbox::InboxRequest;
 use peat_gateway_control::rejections::{FailedRequest, RequestIds};
-use peat_gateway_control::scope::{PageCursor, Scope};
+use peat_gateway_control::requests::scope::{PageCursor, Scope};
 use peat_gateway_control::{Call, Error, Operation, Reply};
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

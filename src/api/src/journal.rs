@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
 use peat_gateway_api_types::EventView;
 use peat_gateway_api_types::query::{JournalQuery, JournalStreamQuery};
-use peat_gateway_control::journal::{Event, Follower, FollowerEvent};
+use peat_gateway_control::organizations::journal::{Event, Follower, FollowerEvent};
 use serde_json::json;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;

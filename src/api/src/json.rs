@@ -1,6 +1,6 @@
 //! Parses a JSON body, and points to the field that makes it invalid.
 
-use peat_gateway_api_types::internal::UnknownField;
+use peat_gateway_api_types::UnknownField;
 use peat_gateway_control::{Error, Kind};
 use serde::de::DeserializeOwned;
 use serde_path_to_error::Segment;

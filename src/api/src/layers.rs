@@ -12,12 +12,11 @@ use axum::http::{HeaderName, HeaderValue, Method, Version, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt;
-use peat_gateway_control::limits::Effect;
 use peat_gateway_control::rejections::{FailedRequest, RequestIds};
+use peat_gateway_control::requests::limits::Effect;
 use peat_gateway_control::{Caller, Error, Kind};
 use peat_gateway_trace::scoped;
 
-use super::Api;
 use super::auth::{DEVICES, authenticate};
 use super::client_certificate::use_forwarded;
 use super::etag_and_gzip::ResponseOptions;
@@ -28,7 +27,7 @@ use super::path_ids::PathIds;
 use super::problem::{self, Failed, Failure};
 use super::request_context::{REQUEST_ID, RequestContext};
 use super::security_headers::protect;
-use super::spans;
+use super::{Api, spans};
 
 /// The header with the log index that a response reflects.
 pub(super) const INDEX: HeaderName = HeaderName::from_static("x-peat-index");

@@ -43,7 +43,6 @@ mod history;
 mod import;
 mod inbox;
 mod ingress;
-pub mod internal;
 mod jobs;
 mod journal;
 mod json;
@@ -101,7 +100,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::middleware::from_fn_with_state;
-use peat_gateway_config::internal::tile_archive_path;
+use peat_gateway_config::tile_archive_path;
 use peat_gateway_host::problems::ProblemRegistry;
 use prometheus::Registry;
 use tokio::net::TcpListener;
@@ -113,6 +112,7 @@ pub use page::Ui;
 use peat_gateway_control::Service;
 pub use peat_gateway_control::access::Tokens;
 pub use proxies::TrustedProxies;
+pub use tile_archive::check_tile_archive;
 pub use tls::{CertificateError, ServerCertificate};
 
 use connections::Limits;

@@ -7,7 +7,7 @@ use peat_gateway_api_types::{
     JoinRequest, MembershipChangedView, NewMember, Promotion, Removal, Transfer,
 };
 use peat_gateway_cluster::MembershipCommand;
-use peat_gateway_control::members::node_id;
+use peat_gateway_control::cluster::members::node_id;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

@@ -3,9 +3,9 @@
 
 use std::sync::LazyLock;
 
-use peat_gateway_api_types::internal::REMOVE_CLIENT_SECRET;
 use peat_gateway_api_types::{
-    ChangedPath, FormationSpec, Problem, RequiredApproval, SinkSpec, Spec, SpecUsage, WatchHello,
+    ChangedPath, FormationSpec, Problem, REMOVE_CLIENT_SECRET, RequiredApproval, SinkSpec, Spec,
+    SpecUsage, WatchHello,
 };
 use peat_gateway_identity::{certificate, oidc, saml};
 use peat_gateway_state::record::Role;

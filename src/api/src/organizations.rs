@@ -6,7 +6,7 @@ use peat_gateway_api_types::query::{DryRunQuery, ListQuery, PageQuery};
 use peat_gateway_api_types::{
     DeletionPreview, NewOrganization, OrganizationPatch, OrganizationView,
 };
-use peat_gateway_control::removal::Part;
+use peat_gateway_control::organizations::removal::Part;
 use peat_gateway_state::record::Organization;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;

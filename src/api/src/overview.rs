@@ -8,8 +8,8 @@ use peat_gateway_api_types::query::{
 use peat_gateway_api_types::{
     FlowHistoryView, FlowSeries, FormationCompleteness, FormationSummary, SearchHit, Usage,
 };
-use peat_gateway_control::flow_history::RANGE_MS_MAX;
-use peat_gateway_control::scope::Scope;
+use peat_gateway_control::monitoring::flow_history::RANGE_MS_MAX;
+use peat_gateway_control::requests::scope::Scope;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

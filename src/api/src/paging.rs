@@ -5,7 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use peat_gateway_api_types::query::PageQuery;
 use peat_gateway_control::Error;
-use peat_gateway_control::limits::{PAGE_LIMIT_DEFAULT, PAGE_LIMIT_MAX};
+use peat_gateway_control::requests::limits::{PAGE_LIMIT_DEFAULT, PAGE_LIMIT_MAX};
 
 use super::query::invalid_parameter;
 

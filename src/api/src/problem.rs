@@ -10,8 +10,7 @@ use axum::body::Body;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use peat_gateway_api_types::{FieldProblem, Problem, RequiredApproval};
-use peat_gateway_control::internal::NeededApproval;
-use peat_gateway_control::{Error, Kind};
+use peat_gateway_control::{Error, Kind, NeededApproval};
 use peat_gateway_host::causes::chain;
 use serde::Serialize;
 

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::access::scim::{ScimChange, ScimRequest, ScimTarget};
-use peat_gateway_control::limits::BODY_BYTES_MAX;
+use peat_gateway_control::requests::limits::BODY_BYTES_MAX;
 use peat_gateway_control::{Error, Kind};
 use peat_gateway_scim::{self as scim, Attributes, Query, ResourceType};
 use serde_json::Value;

@@ -2,7 +2,7 @@
 
 use axum::http::Uri;
 use peat_gateway_api_types::query::ScopeQuery;
-use peat_gateway_control::scope::Scope;
+use peat_gateway_control::requests::scope::Scope;
 use peat_gateway_control::{Page, Reply};
 
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};

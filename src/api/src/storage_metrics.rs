@@ -2,8 +2,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use peat_gateway_cluster::NodeHealth;
-use peat_gateway_cluster::internal::AlarmKind;
+use peat_gateway_cluster::{AlarmKind, NodeHealth};
 use peat_gateway_metrics::{Definition, catalog, register};
 use prometheus::Registry;
 use prometheus::core::{Collector, Desc};

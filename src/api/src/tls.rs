@@ -5,13 +5,12 @@
 //!                └── rejected: the current certificate stays in use
 //! ```
 
-use std::fmt;
-use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::SystemTime;
+use std::{fmt, io};
 
-use peat_gateway_crypto::internal::{mode, sha256, tls};
+use peat_gateway_crypto::{mode, sha256, tls};
 use peat_gateway_host::pem;
 use peat_gateway_identity::certificate::any_client;
 use rustls::ServerConfig;

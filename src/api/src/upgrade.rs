@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::{RaisedView, UpgradeOrder};
-use peat_gateway_control::members::node_id;
+use peat_gateway_control::cluster::members::node_id;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

@@ -6,7 +6,7 @@ use peat_gateway_api_types::{
     AskedMember, BackupStatus, MemberBackups, MemberDiagnostics, MemberHealth, MemberVitals,
 };
 use peat_gateway_cluster::MemberResponse;
-use peat_gateway_control::vitals::Survey;
+use peat_gateway_control::cluster::vitals::Survey;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

@@ -12,19 +12,15 @@
 pub mod access;
 pub mod providers;
 pub mod rejections;
-#[doc(hidden)]
 pub mod resources;
-#[doc(hidden)]
 pub mod retention;
 
 pub use access::{Caller, Operation, Resource};
 pub use cluster::{Cluster, ProbeError, Snapshot, SnapshotSource};
 use formation_ref::{existing_organization, org_id};
+pub use peat_gateway_service::cluster::{PROPOSAL_TIMEOUT, READ_TIMEOUT};
 #[cfg(any(test, feature = "test-support"))]
-pub use peat_gateway_service::internal::memory;
-pub use peat_gateway_service::internal::{
-    Call, Error, Kind, PROPOSAL_TIMEOUT, Page, READ_TIMEOUT, Reply, cluster,
-};
-#[doc(hidden)]
-pub use peat_gateway_service::internal::{cpu_pool, formation_ref, store};
+pub use peat_gateway_service::memory;
+pub use peat_gateway_service::{Call, Error, Kind, Page, Reply, cluster};
+use peat_gateway_service::{cpu_pool, formation_ref, store};
 use store::{seal_domain, unexpected};

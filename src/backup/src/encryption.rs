@@ -2,7 +2,7 @@
 
 use std::io::{self, Read};
 
-use peat_gateway_host::internal::block_on;
+use peat_gateway_host::blocking::block_on;
 use peat_gateway_keys::Keyring;
 use peat_gateway_keys::stream::{Decryptor, Header};
 use tokio::runtime::Handle;

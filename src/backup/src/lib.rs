@@ -36,20 +36,21 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use peat_gateway_cluster::Handle;
-use peat_gateway_cluster::internal::AlarmKind;
+use peat_gateway_cluster::{AlarmKind, Handle};
 use peat_gateway_config::{BucketUrl, Config};
 use peat_gateway_host::causes::chain;
 use peat_gateway_keys::Keyring;
 use peat_gateway_metrics::{catalog, register};
-use peat_gateway_state::internal::is_held;
 use peat_gateway_state::query;
+use peat_gateway_state::query::is_held;
 use peat_gateway_state::record::KeyRewrap;
 use prometheus::Registry;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+pub use choice::newest_in;
+pub use clusters::clusters_at;
 use error::SaveError;
 pub use fetch::{Decrypted, Encrypted};
 use file_time::unix_seconds;
@@ -59,15 +60,9 @@ pub use peat_gateway_host::private_file::{create, publish};
 use retention::Retention;
 pub use save::WriteSnapshot;
 use save::{Job, Saved, newest};
+pub use side_file::SideFile;
+pub use side_files::SideFiles;
 pub use status::BackupControl;
-
-/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
-pub mod internal {
-    pub use super::choice::newest_in;
-    pub use super::clusters::clusters_at;
-    pub use super::side_file::SideFile;
-    pub use super::side_files::SideFiles;
-}
 
 /// Why a held cluster saves no snapshots.
 const HELD: &str = "this cluster was restored, and may be a rehearsal, so it saves no backups until `cluster release`; \

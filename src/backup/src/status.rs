@@ -60,9 +60,6 @@ impl BackupControl {
     }
 
     /// Returns a future that resolves at the first request for a snapshot after this call.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn next_request(&self) -> impl Future<Output = ()> + Send + use<> {
         let requests = self.requests();
         let mut progress = self.progress.subscribe();
@@ -88,9 +85,6 @@ impl BackupControl {
 
     /// Returns this node's snapshots from a history that the cluster has lost, ordered by index. Blocks while reading the
     /// directory.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn backups_ahead(&self, cluster_id: [u8; 16], node_id: NodeId) -> Vec<BackupFile> {
         if !self.retention.is_in_service() {
             return Vec::new();

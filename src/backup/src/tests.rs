@@ -18,7 +18,7 @@ use peat_gateway_cluster::SpaceLevels;
 
 /// Starts a single-node cluster that has state to save.
 async fn node(folder: &Path) -> Node {
-    peat_gateway_crypto::internal::tls::install_provider();
+    peat_gateway_crypto::tls::install_provider();
     let node = Node::start(ClusterConfig {
         data_dir: folder.join("data"),
         name: "one".into(),

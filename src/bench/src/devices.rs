@@ -6,7 +6,7 @@ use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_api_types::statements::{Purpose, statement};
-use peat_gateway_crypto::internal::{ed25519, sha256};
+use peat_gateway_crypto::{ed25519, sha256};
 
 use super::http2::{Http2, Method, Request};
 use super::issuer::Issuer;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use peat_gateway_cli::tool::gateway_command;
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use peat_gateway_harness::{Member, Plan};
 
 use super::cluster::{Cluster, reset_directory};

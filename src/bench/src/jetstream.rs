@@ -9,7 +9,7 @@ use async_nats::jetstream::stream::{Config, StorageType};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use peat_gateway::measure::CHANGE_BYTES;
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 
 use super::cluster::reset_directory;
 use super::journal::PRODUCERS;

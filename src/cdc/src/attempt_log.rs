@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ReadError;
-use peat_gateway_state::command::SinkUpdate;
-use peat_gateway_state::internal::ClockJump;
+use peat_gateway_state::command::{ClockJump, SinkUpdate};
 use peat_gateway_state::record::{
     ATTEMPTS_KEPT, Attempt, DeliveryFailure, HaltCause, RESPONSE_BYTES_MAX, Sink,
 };

@@ -1,10 +1,10 @@
 //! Answers what a sink's destination lacks, from the sink's record of skips. (ADR 0033)
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::internal::{DeliveryPeriods, SinkLocation, WithheldContent};
 use peat_gateway_state::record::{
-    Backfill, Coverage, Cursor, Document, Opening, Payload, Sink, SkipReason,
+    Backfill, Coverage, Cursor, DeliveryPeriods, Document, Opening, Payload, Sink, SinkLocation,
+    SkipReason, WithheldContent,
 };
 use peat_gateway_state::{ReadError, Reader, query};
 use serde_json::json;
@@ -107,9 +107,6 @@ pub fn describe(reason: SkipReason) -> &'static str {
 
 impl Settings {
     /// Describes the destination that delivery resumes with.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn opening(&self, cursor: &Cursor) -> Opening {
         let mut opening = Opening::default();
         opening.destination = fingerprint(self.place().as_bytes());
@@ -118,9 +115,6 @@ impl Settings {
     }
 
     /// Like [`Settings::opening`], with the fields of cluster version 11.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn located_opening(&self, sink: &Sink, cursor: &Cursor) -> Opening {
         let payload = sink.payload.unwrap_or_default();
         let mut opening = self.opening(cursor);

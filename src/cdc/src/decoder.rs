@@ -11,9 +11,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use peat_gateway_mesh::decode::{self, ApplicationKey, DecryptError};
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ids::AppId;
-use peat_gateway_state::internal::WithheldContent;
 use peat_gateway_state::query::JournaledEvent;
-use peat_gateway_state::record::{Decoding, EventKind, JournalEvent, Splice};
+use peat_gateway_state::record::{Decoding, EventKind, JournalEvent, Splice, WithheldContent};
 
 use super::redaction::Redactor;
 use super::versions;

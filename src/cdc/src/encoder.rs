@@ -16,7 +16,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::query::JournaledEvent;

@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
-use peat_gateway_state::internal::{
-    DeletedSink, DeliveryPeriod, DeliveryPeriods, ErasedDocument, ErasureTrace, SinkLocation,
-    deleted_sinks, erased_documents, restore_state,
+use peat_gateway_state::query::{deleted_sinks, erased_documents, restore_state};
+use peat_gateway_state::record::{
+    DeletedSink, DeliveryPeriod, DeliveryPeriods, ErasedDocument, ErasureTrace, EventKind, Sink,
+    SinkLocation,
 };
-use peat_gateway_state::record::{EventKind, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::coverage;

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_host::internal::{Charged, DeliveryMemory, Turn};
+use peat_gateway_host::delivery_memory::{Charged, DeliveryMemory, Turn};
 use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::Sink;

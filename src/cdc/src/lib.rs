@@ -56,7 +56,6 @@ mod encoder;
 mod erasures;
 mod feed;
 mod gate;
-pub mod internal;
 mod journal;
 mod lanes;
 mod lineage;
@@ -93,8 +92,16 @@ use std::time::Duration;
 use peat_gateway_leader::LeaderWork;
 
 pub use encoder::{test_event, test_event_with};
+pub use erasures::{DeliveryHistory, Erased, Reach, due_erasures};
+pub use outbox::{Message, Outbox};
 pub use peat_gateway_api_types::SinkState;
+pub use preflight::check_sink;
+pub use recent::{RecentError, recent_events};
+pub use retry::retry_delay;
 pub use sinks::file::retention::expire_files;
+pub use snapshot::document as document_snapshot;
+pub use startup::run_within;
+pub use warnings::{gap_warnings, sink_warnings};
 
 /// Delivers to every enabled sink until `work.shutdown` is canceled or the cluster rejects this leader's
 /// cursors. Returns once all workers have stopped, at most two seconds later.

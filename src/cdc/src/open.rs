@@ -5,11 +5,11 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use peat_gateway_api_types::SinkOptions;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_mesh::decode::ApplicationKey;
 use peat_gateway_state::command::CoverageUpdate;
-use peat_gateway_state::internal::DELIVERY_PERIODS_FROM;
 use peat_gateway_state::record::{Cursor, Sink};
+use peat_gateway_state::version_gates::DELIVERY_PERIODS_FROM;
 use peat_gateway_state::{ReadError, query};
 use thiserror::Error;
 
@@ -17,9 +17,8 @@ use super::decoder::Decoder;
 use super::erasures::due_erasures;
 use super::journal::{BlockingReadError, CredentialsError, Journal, WorkError, read_blocking};
 use super::render::Renderer;
-use super::sinks::SinkType;
 use super::sinks::credentials::{DecodeError, SinkCredentials};
-use super::sinks::{Destination, Invalid, NodeSettings, OpenContext, Settings};
+use super::sinks::{Destination, Invalid, NodeSettings, OpenContext, Settings, SinkType};
 use super::{coverage, snapshot};
 use peat_gateway_state::Reader;
 

@@ -1,12 +1,11 @@
 //! Builds an event from a document's current content, for catch-up, backfills and repairs.
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_materialized::State;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use peat_gateway_state::internal::ErasureTrace;
 use peat_gateway_state::query::{self, DocumentContent, JournaledEvent};
 use peat_gateway_state::record::{
-    DeletionReason, Document, EventKind, JournalEvent, Provenance, event_id,
+    DeletionReason, Document, ErasureTrace, EventKind, JournalEvent, Provenance, event_id,
 };
 use peat_gateway_state::{ReadError, Reader, Space};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use peat_gateway_host::internal::DeliveryMemory;
+use peat_gateway_host::delivery_memory::DeliveryMemory;
 use peat_gateway_leader::LeaderWork;
 use tokio_util::task::AbortOnDropHandle;
 

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::internal::{SAFE_DEFAULTS_FROM, cursor_lag};
-use peat_gateway_state::query::JournalBounds;
+use peat_gateway_state::query::{JournalBounds, cursor_lag};
 use peat_gateway_state::record::{
     Backfill, Coverage, Cursor, Document, EventKind, Sink, SinkFilter, SkipReason,
 };
+use peat_gateway_state::version_gates::SAFE_DEFAULTS_FROM;
 use peat_gateway_state::{ReadError, Reader, query};
 use tokio::time::{Instant, sleep_until};
 

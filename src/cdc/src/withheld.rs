@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_state::command::CoverageUpdate;
-use peat_gateway_state::internal::{DELIVERY_PERIODS_FROM, WithheldContent};
-use peat_gateway_state::record::Sink;
+use peat_gateway_state::record::{Sink, WithheldContent};
+use peat_gateway_state::version_gates::DELIVERY_PERIODS_FROM;
 
 use super::decoder::Decoder;
 use super::journal::{Journal, WorkError};

@@ -1,8 +1,8 @@
 //! Parses and formats sizes and times, and abbreviates durations for tables.
 
 use chrono::{DateTime, Local, TimeZone as _};
-use peat_gateway_api_types::internal::times;
-use peat_gateway_config::internal::duration;
+use peat_gateway_api_types::times;
+use peat_gateway_config::duration;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 

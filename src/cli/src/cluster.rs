@@ -12,7 +12,7 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use peat_gateway_config::internal::duration::seconds_within;
+use peat_gateway_config::duration::seconds_within;
 use serde_json::{Value, json};
 
 use super::fields::{columns, field};

@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 
 use clap::Args;
-use peat_gateway_api_types::ObservedVersion;
-use peat_gateway_api_types::internal::natural_key;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::query::{
     AsOfQuery, ContentQuery, PageQuery, QueryFormatQuery, VersionsQuery,
 };
+use peat_gateway_api_types::{ObservedVersion, natural_key};
 use peat_gateway_client::requests;
 use serde_json::{Value, json};
 

@@ -5,7 +5,8 @@ use std::ffi::OsStr;
 use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, Command};
-use peat_gateway_config::internal::duration::{self, Unit};
+use peat_gateway_config::duration;
+use peat_gateway_config::duration::Unit;
 use serde_json::Value;
 
 pub(crate) use duration::spell_out;

@@ -15,7 +15,7 @@ use peat_gateway_api_types::{
 use peat_gateway_client::requests;
 use peat_gateway_config::{Environment, Process, Secret, path_argument};
 use peat_gateway_console::plain_http::check_transport;
-use peat_gateway_crypto::internal::{ed25519, random};
+use peat_gateway_crypto::{ed25519, random};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
 use peat_gateway_host::private_file;

@@ -1,7 +1,7 @@
 //! Converts what the user typed into the API's types.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use peat_gateway_api_types::internal::Strict;
+use peat_gateway_api_types::Strict;
 use peat_gateway_host::saved_text::trim;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -41,7 +41,6 @@ mod idp_crl;
 mod import;
 mod ingress;
 mod input;
-pub mod internal;
 mod job;
 mod journal;
 mod kept_credentials;
@@ -59,9 +58,9 @@ mod org_move;
 pub mod output;
 mod overview;
 mod peat_node;
-mod pki;
+pub mod pki;
 mod policy;
-mod prepare;
+pub mod prepare;
 pub mod progress;
 mod promotion;
 mod ready;
@@ -90,7 +89,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use peat_gateway_console::exit_of;
-use peat_gateway_crypto::internal::tls;
+use peat_gateway_crypto::tls;
 use peat_gateway_host::parent;
 
 pub use connection::{Connection, Context};

@@ -1,6 +1,6 @@
 //! Sorts the rows of tables by name, so that `unit-2` precedes `unit-10`.
 
-use peat_gateway_api_types::internal::natural_key;
+use peat_gateway_api_types::natural_key;
 use serde_json::Value;
 
 use crate::Context;

@@ -16,7 +16,7 @@ use peat_gateway_api_types::{ClusterView, MemberDiagnostics};
 use peat_gateway_client::{Client, Error, Request, Response, requests};
 use peat_gateway_config::{Process, path_argument};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::redact_urls;
+use peat_gateway_host::redaction::redact_urls;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 

@@ -5,8 +5,8 @@ use std::io::{self, IsTerminal as _};
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::{TokenBody, TokenView};
 use peat_gateway_client::requests;
-use peat_gateway_config::Process;
-use peat_gateway_config::internal::duration::{self, Unit};
+use peat_gateway_config::duration::Unit;
+use peat_gateway_config::{Process, duration};
 use peat_gateway_host::clock::unix_ms;
 use serde_json::Value;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use peat_gateway_api_types::{HealthStatus, MemberHealth};
 use peat_gateway_client::{Client, requests};
-use peat_gateway_config::internal::duration::seconds_within;
+use peat_gateway_config::duration::seconds_within;
 
 use crate::{Failure, wait};
 

@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, absolute};
 use std::time::Duration;
 
-use peat_gateway_host::internal::missing_feature;
+use peat_gateway_host::missing_feature::missing_feature;
 use reqwest::Url;
 
 use super::addresses::{check_advertised, check_brokers};
-use super::log_filter;
 use super::raw::RawConfig;
 use super::tile_url::{is_template, tile_archive_path};
-use super::{Backup, BucketUrl, Cdc, Gateway, Keys, Log, Mesh, Secret, Storage};
+use super::{Backup, BucketUrl, Cdc, Gateway, Keys, Log, Mesh, Secret, Storage, log_filter};
 
 /// Minimum token length in bytes. Shorter tokens could be guessed.
 const TOKEN_BYTES_MIN: usize = 16;

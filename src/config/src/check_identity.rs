@@ -1,6 +1,6 @@
 //! Validates the sign-in settings.
 
-use peat_gateway_host::internal::missing_feature;
+use peat_gateway_host::missing_feature::missing_feature;
 use peat_gateway_host::pem;
 use peat_gateway_identity::oidc;
 use reqwest::Url;

@@ -1,6 +1,6 @@
 //! Validation of the NATS ingress's settings.
 
-use peat_gateway_host::internal::missing_feature;
+use peat_gateway_host::missing_feature::missing_feature;
 
 use super::Ingress;
 use super::check::has_scheme;

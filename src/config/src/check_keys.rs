@@ -1,6 +1,6 @@
 //! Validates the settings of the keys that encrypt secrets.
 
-use peat_gateway_host::internal::missing_feature;
+use peat_gateway_host::missing_feature::missing_feature;
 use reqwest::Url;
 
 use super::raw::RawConfig;

@@ -18,10 +18,9 @@ mod check_identity;
 mod check_ingress;
 mod check_keys;
 mod components;
-mod duration;
+pub mod duration;
 mod flags;
 mod ingress_url;
-pub mod internal;
 mod log_filter;
 mod network;
 mod path;
@@ -47,13 +46,12 @@ pub use components::{
 pub use flags::Flags;
 pub use ingress_url::IngressUrl;
 pub use network::Network;
-pub use path::PathError;
-pub use path::argument as path_argument;
-pub use path::read as read_path;
+pub use path::{PathError, argument as path_argument, read as read_path};
 pub use peat_gateway_host::environment::{Environment, Process};
 pub use peat_gateway_host::secret::Secret;
 pub use recent_problems::recent_problems;
 pub use setting::{Kind, Section, Setting};
+pub use tile_url::tile_archive_path;
 
 use raw::RawConfig;
 

@@ -22,42 +22,38 @@
 //! It returns a [`Reply`], which holds the value and a log index at which the state contains it.
 
 pub mod audit;
-mod backups;
+pub mod backups;
 pub mod cluster;
 pub mod devices;
 pub mod documents;
 pub mod enrollment;
 pub mod formations;
 mod genesis;
-pub mod internal;
 pub mod jobs;
 pub mod keys;
-mod monitoring;
+pub mod monitoring;
 pub mod organizations;
-mod public_paths;
 pub mod rejections;
-mod requests;
+pub mod requests;
 pub mod search;
 mod service;
 pub mod sinks;
 #[cfg(test)]
 mod tests;
 
-use peat_gateway_service::internal::{cpu_pool, formation_ref, store};
+use peat_gateway_service::{cpu_pool, formation_ref, store};
 use peat_gateway_state::ids::OrgId;
 
-pub use backups::{restored, snapshot};
-pub use monitoring::{flow, flow_history, notifiers, watch};
 #[cfg(any(test, feature = "test-support"))]
 pub use peat_gateway_auth::memory;
 pub use peat_gateway_auth::{Operation, access, providers};
-pub use peat_gateway_service::internal::cluster::{Cluster, ProbeError, Snapshot, SnapshotSource};
-pub use peat_gateway_service::internal::{
-    Call, Caller, Error, Kind, PROPOSAL_TIMEOUT, Page, READ_TIMEOUT, Reply, Resource,
+pub use peat_gateway_service::cluster::{
+    Cluster, PROPOSAL_TIMEOUT, ProbeError, READ_TIMEOUT, Snapshot, SnapshotSource,
 };
-pub use public_paths::*;
+pub use peat_gateway_service::{
+    Call, Caller, Error, Kind, NeededApproval, Page, Reply, Resource, expiry_time,
+};
 pub use rejections::RejectionCounts;
-pub use requests::{limits, scope};
 pub use service::{Resources, Service};
 
 use formation_ref::{app_id, existing_organization, org_id};

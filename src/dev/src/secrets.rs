@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use peat_gateway_cli::internal::pki::{self, Ca, Purpose};
+use peat_gateway_cli::pki;
+use peat_gateway_cli::pki::{Ca, Purpose};
 use peat_gateway_harness::certificates;
 
 use super::DevError;

@@ -14,14 +14,6 @@ mod tests;
 mod timeline;
 mod versions;
 
-/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
-pub mod internal {
-    pub use super::query::device_table::devices_csv;
-    pub use super::query::export::versions_file;
-    pub use super::query::turn::{Turn, YieldPoint};
-    pub use super::query::units::UnitScan;
-}
-
 use automerge::{ChangeHash, ReadDoc};
 use peat_gateway_api_types::DocumentView;
 use peat_gateway_materialized::State;

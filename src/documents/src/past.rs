@@ -1,7 +1,7 @@
 //! A document's superseded versions: those that a policy has kept, and else those that its stored history has. (ADR 0069)
 
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
-use peat_gateway_state::internal::restore_state;
+use peat_gateway_state::query::restore_state;
 use peat_gateway_state::record::{Document, PastVersion};
 use peat_gateway_state::{ReadError, Reader, query};
 

@@ -8,8 +8,7 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use automerge::{Change, ChangeHash};
-use peat_gateway_materialized::Document;
-use peat_gateway_materialized::internal::paced_changes_of;
+use peat_gateway_materialized::{Document, paced_changes_of};
 use peat_gateway_state::query;
 
 use super::LoadedDocument;

@@ -4,8 +4,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use peat_gateway_backup::internal::newest_in;
-use peat_gateway_backup::{Decrypted, Encrypted};
+use peat_gateway_backup::{Decrypted, Encrypted, newest_in};
 use peat_gateway_cli::runtime::on_all_cores;
 use peat_gateway_cli::{Command, Exit, Failure};
 use peat_gateway_config::Flags;

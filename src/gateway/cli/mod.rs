@@ -19,18 +19,15 @@ use std::sync::LazyLock;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
-use peat_gateway_cli::internal::prepare;
 use peat_gateway_cli::runtime::{
     TASK_SHUTDOWN_TIMEOUT, consensus_runtime, node_threads, on_all_cores, on_this_thread,
     on_threads,
 };
-use peat_gateway_cli::{Exit, Failure, chain, parse_and_run, tool};
-use peat_gateway_cli::{examples, output};
-use peat_gateway_cluster::StartError;
-use peat_gateway_cluster::internal::build_version;
+use peat_gateway_cli::{Exit, Failure, chain, examples, output, parse_and_run, prepare, tool};
+use peat_gateway_cluster::{StartError, build_version};
 use peat_gateway_config::{Config, Flags, Problems, Process, telemetry};
-use peat_gateway_crypto::internal::mode;
-use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_crypto::mode;
+use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_leader::LeaderWork;
 use rustix::process::{getegid, geteuid};
 use tokio::signal::unix::{SignalKind, signal};

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use peat_gateway_cluster::membership::MembershipError;
 use peat_gateway_host::causes::chain;
-use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::pem;
+use peat_gateway_host::problems::Diagnosis;
 use reqwest::StatusCode;
 use serde_json::Value;
 use thiserror::Error;

@@ -25,9 +25,8 @@ use std::time::Duration;
 
 use peat_gateway_cluster::{Handle, InitialMembers, Leadership};
 use peat_gateway_config as config;
-use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
+use peat_gateway_host::problems::{Diagnosis, ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
 use prometheus::{IntGauge, IntGaugeVec, Registry};
 use tokio::sync::watch;

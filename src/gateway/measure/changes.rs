@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ROOT};
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
     AppendChanges, DocumentBatch, EventBody, NewEvent, RowForm, SequencedEvent,

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::ProposeError;
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
     AppendChanges, DocumentBatch, EventBody, NewEvent, RowForm, SequencedEvent,

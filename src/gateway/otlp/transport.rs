@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_crypto::internal::tls;
+use peat_gateway_crypto::tls;
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::environment::Environment;
 use peat_gateway_host::pem;

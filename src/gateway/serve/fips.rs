@@ -1,7 +1,7 @@
 //! The checks that a node of the FIPS build passes before it handles any secret.
 
-use peat_gateway_crypto::internal::mode::{self, NotInFipsMode};
-use peat_gateway_crypto::internal::tls;
+use peat_gateway_crypto::mode::NotInFipsMode;
+use peat_gateway_crypto::{mode, tls};
 use peat_gateway_net::trust;
 use rustls::crypto::CryptoProvider;
 

@@ -1,8 +1,7 @@
 //! Pauses delivery and mesh observation on a restored cluster until an operator releases it.
 
 use peat_gateway_cluster::Handle;
-use peat_gateway_host::internal::Diagnosis;
-use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
+use peat_gateway_host::problems::{Diagnosis, ProblemKind, ProblemRegistry};
 use peat_gateway_state::query;
 use tokio_util::sync::CancellationToken;
 

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use peat_gateway_api::{Access, ApiSettings, ServerCertificate, Tokens, TrustedProxies, Ui};
 use peat_gateway_cluster::{Handle, listen};
 use peat_gateway_config::{self as config, Config};
-use peat_gateway_control::mesh_address::MeshAddresses;
+use peat_gateway_control::formations::mesh_address::MeshAddresses;
 use peat_gateway_control::{Service, Settings, providers};
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::Keyring;
@@ -82,8 +82,8 @@ fn provider_settings(config: &Config) -> providers::Settings {
 /// Checks the PMTiles file of the UI's map, if one is configured. Blocks.
 pub(super) fn check_tiles(config: &Config) -> Result<(), ServeError> {
     let url = config.gateway.ui_tile_url.as_deref();
-    let Some(path) = url.and_then(config::internal::tile_archive_path) else { return Ok(()) };
-    peat_gateway_api::internal::check_tile_archive(&path).map_err(|source| ServeError::Start {
+    let Some(path) = url.and_then(config::tile_archive_path) else { return Ok(()) };
+    peat_gateway_api::check_tile_archive(&path).map_err(|source| ServeError::Start {
         action: "use the tile archive",
         target: format!("{} (PEAT_UI_TILE_URL)", path.display()),
         source,

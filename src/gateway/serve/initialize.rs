@@ -3,13 +3,14 @@
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::{Handle, ProposeError};
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use peat_gateway_keys::check::{KEY_CHECK_TEXT, key_check_binding};
 use peat_gateway_keys::{KeyError, Keyring};
 use peat_gateway_leader::LeaderWork;
-use peat_gateway_state::command::{FIRST_VERSION, Fence, InitializeCluster};
+use peat_gateway_state::command::{Fence, InitializeCluster};
 use peat_gateway_state::query::settings;
 use peat_gateway_state::record::ClusterSettings;
+use peat_gateway_state::version_gates::FIRST_VERSION;
 use peat_gateway_state::{Command, Outcome, ReadError, Rejection};
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;

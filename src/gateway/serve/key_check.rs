@@ -7,8 +7,7 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::{Consistency, Handle};
-use peat_gateway_host::internal::Diagnosis;
-use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
+use peat_gateway_host::problems::{Diagnosis, ProblemKind, ProblemRegistry};
 use peat_gateway_keys::check::{self, MissingKeys};
 use peat_gateway_keys::{KeyError, Keyring};
 use peat_gateway_state::query::settings;

@@ -82,7 +82,7 @@ impl LeaderTasks {
                     work.shutdown
                         .run_until_cancelled(service.checkpoints.run_schedule(checkpoint_interval)),
                     service.audit_forwarding.clone().run(work.clone(), sinks, problems.clone()),
-                    peat_gateway_control::cleanup::run(work.clone()),
+                    peat_gateway_control::audit::cleanup::run(work.clone()),
                     work.shutdown.run_until_cancelled(Box::pin(
                         service.devices.clone().monitor(work.clone())
                     )),
@@ -94,8 +94,10 @@ impl LeaderTasks {
         };
         tokio::join!(
             Box::pin(audit),
-            Box::pin(peat_gateway_control::internal::keep_time(work.clone())),
-            Box::pin(peat_gateway_control::internal::finish_deletions(work.clone())),
+            Box::pin(peat_gateway_control::cluster::timekeeper::keep_time(work.clone())),
+            Box::pin(peat_gateway_control::organizations::deletions::finish_deletions(
+                work.clone()
+            )),
             Box::pin(work.shutdown.run_until_cancelled(service.jobs.run(&work)))
         );
     }

@@ -280,7 +280,7 @@ where
                 observer.metrics.gaps.clone(),
             ));
             let observer = observer::run(work.clone(), observer.clone());
-            let delivery = cdc::internal::run_within(
+            let delivery = cdc::run_within(
                 work.clone(),
                 sink_settings.clone(),
                 sink_registry.clone(),
@@ -296,7 +296,7 @@ where
                     );
                 }
             };
-            let rewrap = peat_gateway_control::rewrap::run(work.clone());
+            let rewrap = peat_gateway_control::keys::rewrap::run(work.clone());
             let tasks = tasks.clone().run(work.clone());
             let configured = Box::pin(providers.clone().store_configured());
             let configured = work.shutdown.clone().run_until_cancelled_owned(configured);

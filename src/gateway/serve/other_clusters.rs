@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use peat_gateway_backup::internal::clusters_at;
+use peat_gateway_backup::clusters_at;
 use peat_gateway_cluster::Handle;
 use peat_gateway_config::BucketUrl;
+use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_host::causes::chain;
-use peat_gateway_host::internal::{kinds, spawn_blocking};
-use peat_gateway_host::problems::{Problem, ProblemRegistry};
+use peat_gateway_host::problems::{Problem, ProblemKind, ProblemRegistry};
 
 /// Delay between two listings while the node has no cluster, and so may be waiting for one.
 const NEW_NODE_INTERVAL: Duration = Duration::from_secs(1);
@@ -20,9 +20,9 @@ const BUCKET_INTERVAL: Duration = Duration::from_secs(60);
 /// Registers the problem's source.
 pub(super) fn report(handle: &Handle, problems: &ProblemRegistry) {
     let handle = handle.clone();
-    problems.set_source(kinds::OTHER_CLUSTER, move || {
+    problems.set_source(ProblemKind::OTHER_CLUSTER, move || {
         let diagnosis = handle.other_cluster();
-        Vec::from_iter(diagnosis.map(|one| Problem::diagnosed(kinds::OTHER_CLUSTER, one)))
+        Vec::from_iter(diagnosis.map(|one| Problem::diagnosed(ProblemKind::OTHER_CLUSTER, one)))
     });
 }
 

@@ -10,12 +10,12 @@ use peat_gateway_api_types::Diagnostics;
 use peat_gateway_backup::{BackupControl, BackupStatus, Backups};
 use peat_gateway_cluster::{Handle, PeerQueryHandler};
 use peat_gateway_config::{Config, recent_problems};
+use peat_gateway_control::cluster::vitals::{MemberQuery, Vitals};
 use peat_gateway_control::formations::BoundPorts;
-use peat_gateway_control::internal::problems_of_node;
-use peat_gateway_control::notifiers::{NodeProblem, PROBLEMS_QUERY};
+use peat_gateway_control::monitoring::notifiers::{NodeProblem, PROBLEMS_QUERY};
+use peat_gateway_control::monitoring::problems::of_node as problems_of_node;
 use peat_gateway_control::providers::Providers;
-use peat_gateway_control::vitals::{MemberQuery, Vitals};
-use peat_gateway_host::internal::block_on;
+use peat_gateway_host::blocking::block_on;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_observer::{Gaps, Observer, Peers};
 

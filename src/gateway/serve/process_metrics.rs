@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use peat_gateway_crypto::internal::mode::IS_FIPS;
+use peat_gateway_crypto::mode::IS_FIPS;
 use peat_gateway_metrics::{Definition, catalog};
 use prometheus::Registry;
 use prometheus::core::{Collector, Desc};
@@ -39,8 +39,7 @@ pub(super) fn register(registry: &Registry) {
     peat_gateway_metrics::register(registry, catalog::BUILD_INFO.int_gauge_vec())
         .with_label_values(&[env!("CARGO_PKG_VERSION"), revision, &features.join(",")])
         .set(1);
-    peat_gateway_metrics::register(registry, catalog::internal::FIPS_MODE.int_gauge())
-        .set(IS_FIPS.into());
+    peat_gateway_metrics::register(registry, catalog::FIPS_MODE.int_gauge()).set(IS_FIPS.into());
     let descriptions = read(None).iter().map(|(metric, _)| metric.description()).collect();
     peat_gateway_metrics::register(registry, Process { descriptions, start_time: start_time() });
 }

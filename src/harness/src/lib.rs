@@ -10,7 +10,6 @@
 //! bring their own HTTP client, because each needs a different one to measure or to record requests.
 
 pub mod certificates;
-pub mod internal;
 pub mod link;
 mod plan;
 pub mod ports;
@@ -20,4 +19,5 @@ mod status;
 
 pub use plan::{Environment, Member, Plan, gateway_command};
 pub use process::{Process, log_tail};
+pub use routed_link::routed_link;
 pub use status::leader_url;

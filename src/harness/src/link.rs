@@ -6,7 +6,7 @@
 //!
 //! QUIC endpoints tell each other their addresses, and would then bypass a relay. Here they can't, because the device
 //! has only an IPv6 socket and its peers have only IPv4 sockets. That also hides their attempts to, which a
-//! [routed link](crate::internal::routed_link) shows.
+//! [routed link](crate::routed_link()) shows.
 
 use std::collections::HashMap;
 use std::io;

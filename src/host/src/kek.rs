@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use thiserror::Error;
 use zeroize::Zeroizing;
 

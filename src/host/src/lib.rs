@@ -1,17 +1,16 @@
 //! The process's interface to its host: clock, environment, files, signals, exit codes and health problems.
 
-mod blocking;
+pub mod blocking;
 pub mod causes;
 pub mod clock;
-mod delivery_memory;
+pub mod delivery_memory;
 pub mod environment;
 pub mod exit;
-pub mod internal;
 pub mod kek;
 pub mod limited_read;
 pub mod loopback;
 pub mod memory;
-mod missing_feature;
+pub mod missing_feature;
 pub mod open_files;
 pub mod parent;
 pub mod pem;
@@ -19,9 +18,9 @@ pub mod periodic;
 pub mod priority;
 pub mod private_file;
 pub mod problems;
-mod redaction;
+pub mod redaction;
 pub mod saved_text;
 pub mod secret;
 pub mod signals;
 #[cfg(feature = "test-support")]
-mod virtual_clock;
+pub mod virtual_clock;

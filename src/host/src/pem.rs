@@ -10,13 +10,12 @@
 //! A [`ParseError`] is worded for an operator, and the caller adds the file name. It reveals nothing from a
 //! file except the names of its sections.
 
-use std::fmt;
-use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
+use std::{fmt, io};
 
-use peat_gateway_crypto::internal::tls;
+use peat_gateway_crypto::tls;
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;

@@ -8,13 +8,12 @@ pub mod certificate;
 mod error;
 mod failure;
 mod fetch;
-pub mod internal;
 pub mod oidc;
 pub mod probe;
 pub mod saml;
 mod verified;
 
-pub use error::Error;
+pub use error::{Error, InvalidSetting};
 pub use fetch::{Fetcher, Guard};
 pub use peat_gateway_identity_types::{Claims, DeviceCode, Finding, PollResult, rules, withheld};
 pub use verified::Identity;

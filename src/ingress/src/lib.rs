@@ -32,10 +32,10 @@ use peat_gateway_control::Service;
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_leader::LeaderWork;
-use peat_gateway_state::command::version::INGRESS_FROM;
 use peat_gateway_state::command::{IngressUpdate, ReportIngress};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::Role;
+use peat_gateway_state::version_gates::INGRESS_FROM;
 use peat_gateway_state::{Command, Outcome, ReadError, Reader};
 use prometheus::Registry;
 

@@ -3,10 +3,9 @@
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::Handle;
-use peat_gateway_control::ingress::connection_problem;
-use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_control::organizations::ingress::connection_problem;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
+use peat_gateway_host::problems::{Diagnosis, ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::{ReadError, Reader, Space, query};

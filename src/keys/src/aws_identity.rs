@@ -55,9 +55,6 @@ impl AwsIdentity {
 
     /// Records that a server has rejected this identity's credentials, so that they are loaded again. Those from a
     /// file have no expiry, but an agent may have replaced them.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn reject_credentials(&self) {
         let is_due = |at: Instant| at.elapsed() >= RELOAD_INTERVAL;
         self.current.lock().await.take_if(|cached| cached.loaded_at.is_some_and(is_due));

@@ -11,7 +11,7 @@
 //! * The commitment is HKDF-SHA256 of the data key, and is verified before decryption. GCM alone would allow
 //!   one ciphertext to decrypt under two different keys.
 
-use peat_gateway_crypto::internal::{aead, constant_time, kdf, random};
+use peat_gateway_crypto::{aead, constant_time, kdf, random};
 use thiserror::Error;
 use zeroize::Zeroizing;
 

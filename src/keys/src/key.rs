@@ -2,7 +2,7 @@
 
 #[cfg(any(feature = "vault", feature = "aws-kms"))]
 use futures_util::{FutureExt, future::BoxFuture};
-use peat_gateway_crypto::internal::{aead, random};
+use peat_gateway_crypto::{aead, random};
 use zeroize::Zeroizing;
 
 use super::Binding;

@@ -15,14 +15,13 @@ use aws_sdk_kms::operation::decrypt::DecryptError;
 use aws_sdk_kms::primitives::Blob;
 use aws_sdk_kms::types::DataKeySpec;
 use peat_gateway_host::causes::chain;
-use peat_gateway_host::internal::summarize;
+use peat_gateway_host::redaction::summarize;
 use tokio::sync::OnceCell;
 use zeroize::Zeroizing;
 
-use super::Binding;
-use super::aws_http;
 use super::cache::DataKey;
 use super::provider_error::ProviderError;
+use super::{Binding, aws_http};
 
 /// AWS KMS error codes that concern the key or this node's permissions rather than the service's health.
 const DENIED: [&str; 5] = [

@@ -7,7 +7,7 @@
 //!   wrapped data key = salt (32) │ nonce (12) │ AES-256-GCM(wrap key, data key) (32) │ tag (16)
 //! ```
 
-use peat_gateway_crypto::internal::{aead, kdf, random};
+use peat_gateway_crypto::{aead, kdf, random};
 pub use peat_gateway_host::kek::{Kek, KekFileError, NotAKek};
 use zeroize::Zeroizing;
 

@@ -1,6 +1,6 @@
 //! The provider that doesn't encrypt. Secrets are stored in plaintext, prefixed with a hash of their binding.
 
-use peat_gateway_crypto::internal::{constant_time, sha256};
+use peat_gateway_crypto::{constant_time, sha256};
 use zeroize::Zeroizing;
 
 use super::Binding;

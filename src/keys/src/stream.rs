@@ -16,9 +16,8 @@
 
 use std::io::{self, Read, Write};
 
-use peat_gateway_crypto::internal::{aead, random};
-use peat_gateway_state::command::FIRST_VERSION;
-use peat_gateway_state::internal::APPROVED_FORMS_FROM;
+use peat_gateway_crypto::{aead, random};
+use peat_gateway_state::version_gates::{APPROVED_FORMS_FROM, FIRST_VERSION};
 use zeroize::Zeroizing;
 
 use super::envelope::{KEY_BYTES, NONCE_BYTES, TAG_BYTES};
@@ -69,9 +68,6 @@ impl Header {
     ///
     /// # Errors
     /// Same as [`Header::generate`].
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn generate_for(
         cluster_version: u16,
         keyring: &Keyring,

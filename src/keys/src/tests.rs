@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use aes_gcm::Aes256Gcm;
 use aes_gcm::aead::{Aead, KeyInit, Payload};
-use peat_gateway_crypto::internal::aead::Encrypted;
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::aead::Encrypted;
+use peat_gateway_crypto::random;
 use zeroize::Zeroizing;
 
 use super::envelope::{Envelope, MAGIC, PROVIDER_LOCAL, Wrapped};

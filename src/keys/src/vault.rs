@@ -10,9 +10,9 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use peat_gateway_host::internal::summarize;
 use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
 use peat_gateway_host::pem;
+use peat_gateway_host::redaction::summarize;
 use peat_gateway_host::saved_text::decode;
 use peat_gateway_host::secret::Secret;
 use peat_gateway_net as net;

@@ -4,7 +4,7 @@
 //!  4 magic bytes │ 4 checksum bytes │ type │ the body's length in LEB128 │ body
 //! ```
 
-use peat_gateway_crypto::internal::checksum;
+use peat_gateway_crypto::checksum;
 
 use crate::encoding::{Writer, array, field};
 use crate::error::DecodeError;

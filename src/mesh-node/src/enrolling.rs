@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_console::{Exit, Failure};
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use zeroize::Zeroizing;
 

@@ -15,7 +15,7 @@ use clap::{ArgGroup, Args};
 use peat_gateway_api_types::SecretText;
 use peat_gateway_api_types::join::Join;
 use peat_gateway_console::{Exit, Failure, chain, credential_files};
-use peat_gateway_crypto::internal::released_key;
+use peat_gateway_crypto::released_key;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::admission::NoResponse;
 use peat_gateway_mesh::certificate::{MeshCertificate, Tier};

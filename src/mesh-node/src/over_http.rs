@@ -12,7 +12,7 @@ use peat_gateway_client::{Client, Error, Request, requests};
 use peat_gateway_console::credential_files::{self, read_ca_bundle, unusable};
 use peat_gateway_console::plain_http::check_transport;
 use peat_gateway_console::{Exit, Failure, required_org};
-use peat_gateway_crypto::internal::released_key;
+use peat_gateway_crypto::released_key;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::environment::Process;
 use peat_gateway_host::pem;

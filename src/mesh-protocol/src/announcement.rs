@@ -12,7 +12,7 @@ use automerge::transaction::{CommitOptions, Transactable as _};
 use automerge::{ActorId, AutoCommit, ROOT, ScalarValue};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_crypto::internal::released_key;
+use peat_gateway_crypto::released_key;
 use serde_json::Value;
 
 use crate::certificate::{MeshCertificate, signed_by};

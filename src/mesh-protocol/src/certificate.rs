@@ -12,8 +12,8 @@ use std::fmt;
 use std::ops::BitOr;
 use std::str::FromStr;
 
-use peat_gateway_crypto::internal::ed25519;
-use peat_gateway_crypto::internal::released_key::{self, SigningKey};
+use peat_gateway_crypto::released_key::SigningKey;
+use peat_gateway_crypto::{ed25519, released_key};
 
 use crate::reader::{Missing, Reader};
 

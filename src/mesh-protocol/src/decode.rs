@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_crypto::internal::aead;
+use peat_gateway_crypto::aead;
 use serde_json::value::RawValue;
 
 use crate::{json, value_wrapper};

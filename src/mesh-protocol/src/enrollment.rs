@@ -16,7 +16,8 @@
 
 use std::fmt;
 
-use peat_gateway_crypto::internal::released_key::{self, SigningKey};
+use peat_gateway_crypto::released_key;
+use peat_gateway_crypto::released_key::SigningKey;
 use zeroize::Zeroizing;
 
 use crate::certificate::{self, CertificateError, ID_BYTES_MAX, MeshCertificate, Tier};

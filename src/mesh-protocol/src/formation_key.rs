@@ -9,7 +9,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_crypto::internal::{constant_time, mac, sha256};
+use peat_gateway_crypto::{constant_time, mac, sha256};
 use zeroize::Zeroizing;
 
 use crate::derive::derive;

@@ -28,7 +28,7 @@
 use std::io;
 use std::time::Duration;
 
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 

@@ -10,8 +10,8 @@ use std::fmt;
 use std::str::FromStr;
 
 pub use iroh::{EndpointId, SecretKey};
-pub use peat_gateway_crypto::internal::released_key::SigningKey;
-use peat_gateway_crypto::internal::sha256;
+pub use peat_gateway_crypto::released_key::SigningKey;
+use peat_gateway_crypto::sha256;
 
 use crate::derive::derive;
 

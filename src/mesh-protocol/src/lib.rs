@@ -40,7 +40,6 @@ pub mod guess;
 pub mod handshake;
 mod handshake_slots;
 pub mod identity;
-pub mod internal;
 pub mod json;
 pub mod link;
 mod link_error;
@@ -58,3 +57,5 @@ mod silence;
 pub mod tombstone;
 mod transport;
 pub mod value_wrapper;
+
+pub use reservation::{RESERVED_BYTES_MIN, Reservation, Reserve};

@@ -11,7 +11,7 @@
 //! ```
 
 use bytes::Bytes;
-use peat_gateway_crypto::internal::checksum;
+use peat_gateway_crypto::checksum;
 
 use crate::frame::{Frame, FrameKind};
 use crate::reader::{Missing, Reader};

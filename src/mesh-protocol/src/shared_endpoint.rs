@@ -20,7 +20,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use iroh::endpoint::{Connection, Incoming};
 use iroh::{Endpoint, EndpointId, SecretKey};
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

@@ -18,18 +18,15 @@ pub mod public;
 mod route;
 pub mod trust;
 
-/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
-pub mod internal {
-    pub use super::aws_fips::{DottedBucket, s3_fips_url};
-    pub use super::aws_trust::{AwsBundleError, aws_authorities, aws_ca_bundle};
-    pub use super::route::proxy_for;
-}
-
 use peat_gateway_host::environment::{Environment, Process};
 use reqwest::ClientBuilder;
 use rustls::pki_types::CertificateDer;
 
 use self::proxy::ProxyError;
+
+pub use aws_fips::{DottedBucket, s3_fips_url};
+pub use aws_trust::{AwsBundleError, aws_authorities, aws_ca_bundle};
+pub use route::proxy_for;
 
 /// Returns a client builder that trusts only the CAs in `authorities`, or the system trust store if it is
 /// `None`.

@@ -159,7 +159,7 @@ mod tests {
 
     #[tokio::test]
     async fn localhost_and_no_proxy_hosts_bypass_the_proxy() {
-        peat_gateway_crypto::internal::tls::install_provider();
+        peat_gateway_crypto::tls::install_provider();
         let proxy = serve("by the proxy").await;
         let server = serve("directly").await;
         let get = async |given: &[(&str, &str)], host: &str| {

@@ -2,7 +2,7 @@
 
 use automerge::ChangeHash;
 use bytes::Bytes;
-use peat_gateway_materialized::internal::chunks;
+use peat_gateway_materialized::untrusted as chunks;
 use peat_gateway_mesh::batch::SyncBatch;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_mesh::tombstone::Tombstone;

@@ -21,7 +21,6 @@ mod document;
 mod document_message;
 mod formation;
 mod gaps;
-pub mod internal;
 mod journal;
 mod link;
 mod memory;
@@ -54,6 +53,7 @@ use node_state::NodeState;
 use organization::Organization;
 use peat_gateway_leader::LeaderWork;
 
+pub use formation::preflight::{check_formation, listen_address};
 pub use gaps::Gaps;
 pub use link::peer_errors::PeerErrors;
 pub use link::peers::{ConnectedPeer, Peers};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use peat_gateway_control::enrollment::{Enrollment, GatewayCertificates};
 use peat_gateway_control::formations::Formations;
-use peat_gateway_control::port_range::PortRange;
+use peat_gateway_control::formations::port_range::PortRange;
 use peat_gateway_control::rejections::RejectionLog;
 use tokio::sync::watch;
 

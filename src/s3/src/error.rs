@@ -4,7 +4,7 @@ use std::fmt;
 
 use object_store::client::{HttpError, HttpErrorKind};
 use peat_gateway_host::causes::chain;
-use peat_gateway_host::internal::summarize;
+use peat_gateway_host::redaction::summarize;
 use reqwest::StatusCode;
 
 /// Maximum number of characters that are kept of a server's message.

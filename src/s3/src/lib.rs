@@ -9,8 +9,5 @@ mod error;
 mod listing;
 mod transport;
 
-/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
-pub mod internal {
-    pub use super::bucket::{Bucket, Settings, Upload};
-    pub use super::error::{Cause, Error};
-}
+pub use bucket::{Bucket, Settings, Upload};
+pub use error::{Cause, Error};

@@ -70,9 +70,6 @@ impl Expression {
     ///
     /// # Errors
     /// What is wrong with the text.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn parse_with_symbols(text: &str) -> Result<Self, String> {
         parse(text, true)
     }

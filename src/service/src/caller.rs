@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use peat_gateway_state::command::Origin;
 use peat_gateway_state::ids::{AppId, OrgId, ScopedId};
-use peat_gateway_state::internal::IdleTimeouts;
+use peat_gateway_state::query::IdleTimeouts;
 use peat_gateway_state::record::{
     ApiToken, Grant, INGRESS_PRINCIPAL, Identity, Person, PersonId, RelocationPhase, Role,
     RoleBinding, Session,
@@ -60,17 +60,11 @@ pub struct Named {
 
 impl Named {
     /// Returns the credential that was passed to [`Caller::authenticated`].
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn credential<T: Any>(&self) -> Option<&T> {
         self.credential.as_ref()?.downcast_ref()
     }
 
     /// Returns the caller's session if a use at `now` (Unix ms) should be recorded.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn session_to_extend(&self, now: u64) -> Option<&Session> {
         let interval_ms = USE_INTERVAL_MS_MAX.min(self.idle_timeout_ms? / USES_PER_IDLE_TIMEOUT);
         let session = self.session.as_ref()?;
@@ -79,9 +73,6 @@ impl Named {
 
     /// Returns when the caller's session expires if it stays idle, in Unix ms. `used_at` is the time of a use that may
     /// not be recorded yet.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn idle_until(&self, used_at: Option<u64>) -> Option<u64> {
         let session = self.session.as_ref()?;
         let recorded = used_at.filter(|now| self.session_to_extend(*now).is_some());
@@ -145,9 +136,6 @@ impl<'a> Resource<'a> {
     }
 
     /// Whether a grant allows an operation on this resource.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn is_allowed_by(self, grant: &Grant, operation: Operation) -> bool {
         let covered = match (Resource::of(grant.org_id.as_ref(), grant.app_id.as_ref()), self) {
             (Resource::Platform, _) => true,
@@ -170,9 +158,6 @@ impl<'a> Resource<'a> {
 
 impl Caller {
     /// Returns an authenticated caller, without its roles in organizations that have moved to another cluster.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn authenticated(
         state: &dyn Reader,
         principal: String,

@@ -9,8 +9,8 @@ use peat_gateway_cluster::{
     MembershipChanged, MembershipCommand, MembershipError, MembershipView, NodeHealth, NodeStatus,
     ProposeError, RaiseError, ReadIndexError, ReadinessError, Tap, Upgrade, VersionRaised,
 };
+use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_host::causes::chain;
-use peat_gateway_host::internal::spawn_blocking;
 use peat_gateway_host::problems::{Problem, ProblemKind};
 use peat_gateway_state::ids::{NodeId, OrgId};
 use peat_gateway_state::{Actor, Envelope, Reader, query};
@@ -214,9 +214,6 @@ pub trait Cluster: Send + Sync + 'static {
     fn found(&self, timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>>;
 
     /// Like [`Cluster::found`], with an operator's consent to a cluster beside the `ignored` ones.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     fn bootstrap_ignoring<'a>(
         &'a self,
         _ignored: &'a [String],
@@ -237,11 +234,6 @@ pub trait Cluster: Send + Sync + 'static {
 
     /// Checks liveness. The error names the component that is stuck.
     fn check_liveness(&self) -> Result<(), ProbeError> {
-        self.alive().map_err(ProbeError::Other)
-    }
-
-    #[doc(hidden)]
-    fn alive(&self) -> Result<(), String> {
         Ok(())
     }
 
@@ -251,9 +243,6 @@ pub trait Cluster: Send + Sync + 'static {
     }
 
     /// Returns this node's alarms as problems.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     fn alarm_problems(&self) -> Vec<Problem> {
         let problem = |Alarm { code, detail }| Problem::new(ProblemKind::ALARM, detail).about(code);
         self.health().alarms.into_iter().map(problem).collect()
@@ -448,10 +437,6 @@ impl Cluster for Handle {
 
     fn check_liveness(&self) -> Result<(), ProbeError> {
         Ok(Handle::check_liveness(self)?)
-    }
-
-    fn alive(&self) -> Result<(), String> {
-        Handle::check_liveness(self).map_err(|error| error.to_string())
     }
 
     fn health(&self) -> NodeHealth {

@@ -32,9 +32,6 @@ impl Denial {
 
 impl Error {
     /// Names the holder of a rejected credential for the audit log. Other errors are returned unchanged.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     #[must_use]
     pub fn presented_by(self, holder: &str, org: Option<&OrgId>) -> Self {
         if !matches!(self.kind, Kind::Unauthenticated | Kind::Forbidden) {

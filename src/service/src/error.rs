@@ -116,9 +116,6 @@ impl Error {
     }
 
     /// Returns the error for a provider's credential that is invalid.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn credential_rejected(why: impl Into<String>) -> Self {
         Self::new(Kind::Unauthenticated, "proof_refused", why)
     }

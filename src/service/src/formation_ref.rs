@@ -4,8 +4,9 @@ use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::Formation;
 use peat_gateway_state::{ReadError, Reader, query};
 
+use crate::cluster::Snapshot;
 use crate::store::Store;
-use crate::{Call, Error, Operation, Page, Reply, Resource, Snapshot, authorize};
+use crate::{Call, Error, Operation, Page, Reply, Resource, authorize};
 
 /// The validated IDs of an organization and one of its formations.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,9 +42,6 @@ impl FormationRef {
     }
 
     /// Returns an error that names both IDs, because a device must not learn which of them is wrong.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn not_found(&self) -> Error {
         Error::not_found(&format!("formation '{}' in an organization", self.app), self.org.as_str())
     }

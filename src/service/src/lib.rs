@@ -8,21 +8,29 @@
 
 mod call;
 mod caller;
-mod cluster;
-mod cpu_pool;
+pub mod cluster;
+pub mod cpu_pool;
 mod denial;
 mod error;
 mod expiry_time;
-mod formation_ref;
-pub mod internal;
+pub mod formation_ref;
 #[cfg(any(test, feature = "test-support"))]
-mod memory;
+pub mod memory;
 mod provider;
 mod review;
-mod store;
+pub mod store;
 
-use call::{Call, Page, Reply};
-use caller::{Caller, Resource, authorize};
-use cluster::{Cluster, PROPOSAL_TIMEOUT, READ_TIMEOUT, Snapshot};
-use error::{Error, Kind};
-use peat_gateway_state::internal::Operation;
+use peat_gateway_state::description::Operation;
+
+pub use call::{Call, Page, Reply};
+pub use caller::{
+    Caller, HeldGrant, Named, Resource, SignedIn, authorize, has_moved, organization_moved,
+    unauthenticated,
+};
+pub use denial::{Denial, printable};
+pub use error::{Error, Kind};
+pub use expiry_time::expiry_time;
+pub use provider::{Definition, Protocol};
+pub use review::redaction::{Added, added, exposures};
+pub use review::sinks::{REDIRECTS_PLAINTEXT, earlier_deletion};
+pub use review::{CredentialChanges, NeededApproval, operation_of};

@@ -64,9 +64,6 @@ impl Protocol {
     }
 
     /// Returns the settings of an OpenID Connect provider.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn oidc_settings(&self) -> Option<&oidc::Settings> {
         match self {
             Self::Oidc(settings) => Some(settings),

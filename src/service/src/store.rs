@@ -4,17 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_cluster::{Changes, Consistency, KeyDepth, NodeStatus, Tap};
-use peat_gateway_crypto::internal::sha256;
-use peat_gateway_state::command::{Guard, IDENTITY_FROM, Idempotency, ORIGIN_FROM, Origin};
+use peat_gateway_crypto::sha256;
+use peat_gateway_state::command::{Guard, Idempotency, Origin};
 use peat_gateway_state::ids::{Hash32, NodeId};
-use peat_gateway_state::internal::{DELETION_IN_PROGRESS, is_being_deleted};
 use peat_gateway_state::outcome::code;
+use peat_gateway_state::query::{DELETION_IN_PROGRESS, is_being_deleted};
+use peat_gateway_state::version_gates::{IDENTITY_FROM, ORIGIN_FROM};
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader, query};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use crate::cluster::{Cluster, PROPOSAL_TIMEOUT, READ_TIMEOUT, Snapshot};
 use crate::review::{CredentialChanges, authorize_request};
-use crate::{Call, Caller, Cluster, Error, Kind, PROPOSAL_TIMEOUT, READ_TIMEOUT, Reply, Snapshot};
+use crate::{Call, Caller, Error, Kind, Reply};
 
 /// How long a creation waits for the rows of its predecessor to be removed. After that, the client gets a 503.
 const DELETION_WAIT_MAX: Duration = Duration::from_secs(8);
@@ -81,9 +83,6 @@ impl Store {
     }
 
     /// Like [`Store::propose`], for a command whose credentials the proposer has compared with the stored ones.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn propose_with_credentials(
         &self,
         call: &Call,

@@ -74,7 +74,6 @@ fn every_metric_is_created_from_the_catalog() {
     let used: BTreeSet<_> = product
         .split("catalog::")
         .filter_map(|rest| {
-            let rest = rest.trim_start_matches("internal::");
             rest.split(|next: char| !next.is_ascii_uppercase() && next != '_').next()
         })
         .collect();

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use peat_gateway_harness::internal::routed_link;
 use peat_gateway_harness::link::{Shape, ShapedLink};
+use peat_gateway_harness::routed_link;
 use serde_json::json;
 
 use super::scenario;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_host::internal::{redact_urls, summarize};
+use peat_gateway_host::redaction::{redact_urls, summarize};
 use peat_gateway_keys::{
     Binding, GivenSecret, KeySource, Keyring, Login, SecretKind, TransitKey, Vault, VaultSettings,
 };

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::errors::{InitializeError, RaftError};
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use thiserror::Error;
 
 use crate::blocking::blocking;

@@ -10,7 +10,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use peat_gateway_state::internal::{ClockJump, Uptime, clock_gaps, clock_jump};
+use peat_gateway_state::command::ClockJump;
+use peat_gateway_state::query::{clock_gaps, clock_jump};
+use peat_gateway_state::record::Uptime;
 use peat_gateway_state::{ReadError, Reader, query};
 use tokio::time::Instant;
 

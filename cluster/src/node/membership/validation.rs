@@ -1,9 +1,9 @@
 //! The checks that a node must pass to become a member or change its address.
 
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::internal::requires_fips;
 use peat_gateway_state::outcome::{Rejection, RejectionKind, code as state_code};
 use peat_gateway_state::query;
+use peat_gateway_state::query::requires_fips;
 
 use super::change::{Members, MembershipContext};
 use super::request::{Announcement, ChangeResult};

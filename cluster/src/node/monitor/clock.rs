@@ -16,9 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_proto::cluster as proto;
-use peat_gateway_state::internal::{ClockJump, clock_jump};
+use peat_gateway_state::command::ClockJump;
+use peat_gateway_state::query::clock_jump;
 use peat_gateway_state::{ReadError, query};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
-use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_proto::cluster as proto;
 use peat_gateway_state::ids::Hash32;
 use tokio_util::sync::CancellationToken;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_host::problems::Diagnosis;
 use tokio::time::{Instant, sleep};
 
 use super::scrub::ScrubTrigger;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_host::problems::Diagnosis;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 

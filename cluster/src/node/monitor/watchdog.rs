@@ -13,7 +13,7 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_host::problems::Diagnosis;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 

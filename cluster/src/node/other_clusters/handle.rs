@@ -3,16 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_host::problems::Diagnosis;
 
 use crate::evidence::ShortClusterId;
 use crate::handle::Handle;
 use crate::membership::MembershipError;
 
 /// The rule against an accidental second cluster.
-///
-/// Internal: not part of the API.
-#[doc(hidden)]
 impl Handle {
     /// Describes the evidence of another cluster where this node's own should be, if there is any.
     pub fn other_cluster(&self) -> Option<Diagnosis> {

@@ -16,9 +16,9 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use peat_gateway_host::internal::Diagnosis;
-use peat_gateway_state::internal::{is_held, predecessors};
+use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_state::query;
+use peat_gateway_state::query::{is_held, predecessors};
 
 use super::core::Core;
 use crate::evidence::{Finding, ShortClusterId, Source};

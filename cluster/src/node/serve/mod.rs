@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use peat_gateway_proto::cluster::cluster_server::ClusterServer;
 use peat_gateway_proto::cluster::raft_server::RaftServer;
-use peat_gateway_proto::internal::snapshot::snapshots_server::SnapshotsServer;
+use peat_gateway_proto::snapshot::snapshots_server::SnapshotsServer;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::service::interceptor::InterceptedService;

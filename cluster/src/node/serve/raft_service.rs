@@ -8,8 +8,8 @@ use futures_util::{Stream, StreamExt, TryStreamExt};
 use openraft::raft::{AppendEntriesRequest, AppendError};
 use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::cluster::raft_server::Raft;
-use peat_gateway_proto::internal::snapshot::snapshots_server::Snapshots;
-use peat_gateway_proto::internal::snapshot::{SnapshotPart, SnapshotPartResponse};
+use peat_gateway_proto::snapshot::snapshots_server::Snapshots;
+use peat_gateway_proto::snapshot::{SnapshotPart, SnapshotPartResponse};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::node::core::contact::LeaderContact;

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
-use peat_gateway_state::internal::clock_jump;
 use peat_gateway_state::query;
+use peat_gateway_state::query::clock_jump;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};

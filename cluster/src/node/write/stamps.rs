@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_state::command::Extension;
-use peat_gateway_state::internal::{CLOCK_JUMPS_FROM, ChangeClock, ClockJump, clock_jump};
+use peat_gateway_state::command::{ChangeClock, ClockJump, Extension};
+use peat_gateway_state::query::clock_jump;
+use peat_gateway_state::version_gates::CLOCK_JUMPS_FROM;
 use peat_gateway_state::{Actor, Envelope, ReadError, codec, query};
 
 use crate::node::core::clocks::Clocks;

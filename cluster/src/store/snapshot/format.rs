@@ -11,7 +11,7 @@
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use peat_gateway_crypto::internal::checksum;
+use peat_gateway_crypto::checksum;
 use peat_gateway_proto::stored as proto;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::{Family, Space, VERSION};

@@ -13,7 +13,7 @@
 use std::io::{self, Cursor, Read, Write};
 use std::path::Path;
 
-use peat_gateway_crypto::internal::checksum;
+use peat_gateway_crypto::checksum;
 use peat_gateway_proto::stored as proto;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::{Space, codec};

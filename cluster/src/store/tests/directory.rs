@@ -3,7 +3,7 @@
 use std::fs;
 
 use peat_gateway_state::VERSION;
-use peat_gateway_state::command::FIRST_VERSION;
+use peat_gateway_state::version_gates::FIRST_VERSION;
 
 use super::{CLUSTER, open};
 use crate::store::Store;

@@ -29,9 +29,10 @@ use futures_util::stream;
 use openraft::impls::leader_id_std::LeaderId;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::{EntryPayload, Membership};
-use peat_gateway_state::command::{CreateOrganization, FIRST_VERSION, InitializeCluster};
+use peat_gateway_state::command::{CreateOrganization, InitializeCluster};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{ClusterSettings, OrganizationQuotas};
+use peat_gateway_state::version_gates::FIRST_VERSION;
 use peat_gateway_state::{Actor, Command, Envelope, codec};
 
 use super::segments::Segments;

@@ -9,7 +9,7 @@ use openraft::storage::RaftLogStorage;
 use peat_gateway_state::ReadError;
 use peat_gateway_state::apply::restore::each_row;
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::internal::RowKind;
+use peat_gateway_state::keys::RowKind;
 
 use super::{apply, open};
 

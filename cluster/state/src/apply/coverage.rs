@@ -3,7 +3,7 @@
 use super::work::{ApplyContext, Decided, check_revision, truncated};
 use super::{cursors, sink_row, version};
 use crate::codec::take_text;
-use crate::command::{COVERAGE_FROM, CoverageUpdate, ReportCoverage};
+use crate::command::{CoverageUpdate, ReportCoverage};
 use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
 use crate::outcome::Outcome;
 use crate::query::recovery::erased_document;
@@ -14,7 +14,7 @@ use crate::record::{
     SinkFilter, SkipReason,
 };
 use crate::space::Space;
-use crate::version_gates::{DELIVERY_PERIODS_FROM, SINK_ROUTES_FROM};
+use crate::version_gates::{COVERAGE_FROM, DELIVERY_PERIODS_FROM, SINK_ROUTES_FROM};
 use crate::{keys, query};
 
 /// Starts the record of a new sink, whose first event follows the sequence `start`.

@@ -2,16 +2,16 @@
 
 use super::version;
 use super::work::{ApplyContext, Decided, reject};
-use crate::command::{CommitCursors, CursorAdvance, DELIVERY_FROM, SeekTarget};
+use crate::command::{CommitCursors, CursorAdvance, SeekTarget};
 use crate::ids::{OrgId, SinkId};
-use crate::keys;
 use crate::outcome::Outcome;
-use crate::query;
 use crate::record::{
     CHECKPOINT_BYTES_MAX, CURSOR_RANGES_MAX, Cursor, OrganizationCounters, SinkStart,
 };
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::DELIVERY_FROM;
+use crate::{keys, query};
 
 /// Advances cursors. An invalid advance is dropped without affecting the rest.
 pub(super) fn commit(work: &mut ApplyContext<'_>, command: CommitCursors) -> Decided {

@@ -11,21 +11,20 @@
 
 use super::work::{ApplyContext, Decided, reject};
 use super::{coverage, cursors, jobs, sink, sink_row, staging, version};
-use crate::codec;
 use crate::command::{
-    Actor, DeadLetterReport, DiscardDeadLetters, IDENTITY_FROM, RedriveDeadLetters, RejectedEvent,
+    Actor, DeadLetterReport, DiscardDeadLetters, RedriveDeadLetters, RejectedEvent,
     SettleDeadLetters, StagedDeadLetter,
 };
 use crate::ids::{OrgId, SinkId};
-use crate::keys;
 use crate::outcome::Outcome;
-use crate::query;
 use crate::record::{
     DeadLetter, DeadLetterCount, DeadLetterSelector, DeadLetterState, HaltCause, JobTask,
     JournalRow, REASON_BYTES_MAX, RESPONSE_BYTES_MAX, ResponseHeader,
 };
 use crate::rejection::Message;
 use crate::space::{ReadError, Space};
+use crate::version_gates::IDENTITY_FROM;
+use crate::{codec, keys, query};
 
 /// Records the outcome of a sink's rejected events.
 pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleDeadLetters) -> Decided {

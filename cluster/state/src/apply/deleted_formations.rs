@@ -4,7 +4,6 @@
 use super::work::{ApplyContext, Decided};
 use super::{erasure, version};
 use crate::codec::{self, take_text};
-use crate::command::COVERAGE_FROM;
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, OrgId};
 use crate::keys::KeyRange;
@@ -14,6 +13,7 @@ use crate::record::{
     RunEvent,
 };
 use crate::space::Space;
+use crate::version_gates::COVERAGE_FROM;
 use crate::{keys, query};
 
 /// Maximum number of deletions per journal row.

@@ -11,16 +11,10 @@ use super::documents::lifecycle::{self, Status};
 use super::documents::{Extension, OpenDocument, past};
 use super::work::{ApplyContext, Decided, reject};
 use super::{erased, erasure, relocation, staging, version};
-use crate::codec;
-use crate::command::{
-    AppendChanges, DELIVERY_FROM, DIVERGENCE_FROM, DocumentBatch, EventBody, NewEvent,
-    POLICIES_FROM, RowForm, SequencedEvent,
-};
+use crate::command::{AppendChanges, DocumentBatch, EventBody, NewEvent, RowForm, SequencedEvent};
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
-use crate::keys;
 use crate::outcome::Outcome;
-use crate::query;
 use crate::record::erased::ErasedDocument;
 use crate::record::{
     Arrival, CollectionPolicies, Deletion, DeletionReason, DocumentRequests, Erasure, EventKind,
@@ -29,7 +23,8 @@ use crate::record::{
 };
 use crate::rejection::Message;
 use crate::space::Space;
-use crate::version_gates::ERASURE_RECORDS_FROM;
+use crate::version_gates::{DELIVERY_FROM, DIVERGENCE_FROM, ERASURE_RECORDS_FROM, POLICIES_FROM};
+use crate::{codec, keys, query};
 
 /// What one command adds to the journal.
 struct Batch {

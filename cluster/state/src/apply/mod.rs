@@ -77,15 +77,13 @@ use thiserror::Error;
 
 use self::idempotency::IdempotencyLookup;
 use self::work::{ApplyContext, Decided, Entry, attempt};
-use crate::codec;
-use crate::command::{
-    Actor, Command, Envelope, Extension, FIRST_VERSION, Fence, Idempotency, Origin,
-};
+use crate::command::{Actor, Command, Envelope, Extension, Fence, Idempotency, Origin};
 use crate::description::{Description, Effect, Proposer};
 use crate::outcome::{Outcome, RejectionKind};
-use crate::query;
 use crate::rejection::{Message, Verdict};
 use crate::space::ReadError;
+use crate::version_gates::FIRST_VERSION;
+use crate::{codec, query};
 
 /// An entry's position in the log and the leader's timestamp for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -95,18 +95,12 @@ impl<'v> Overlay<'v> {
     }
 
     /// Returns the size of the rows that were deleted together with their organization or formation.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn released_bytes(&self) -> u64 {
         self.released_bytes
     }
 
     /// Returns the rows that one command changed and a later one changed back, such as a row that was created and
     /// deleted. [`Self::finish`] omits them, although a node that applies the commands separately shows both states.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn take_reverted(&mut self) -> Vec<(Space, Vec<u8>)> {
         std::mem::take(&mut self.reverted)
     }

@@ -2,14 +2,14 @@
 
 use super::work::{ApplyContext, Decided, reject};
 use super::{contacts, device_keys, links, version};
-use crate::command::{PEERS_PER_COMMAND_MAX, PRESENCE_FROM, RecordPeers};
+use crate::command::{PEERS_PER_COMMAND_MAX, RecordPeers};
 use crate::ids::{AppId, OrgId, PublicKey};
-use crate::keys;
 use crate::outcome::Outcome;
-use crate::query;
 use crate::record::{PEER_ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX, PEERS_PER_FORMATION_MAX, Peer};
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::PRESENCE_FROM;
+use crate::{keys, query};
 
 /// Length of an endpoint ID, in hex characters.
 const PEER_ID_BYTES: usize = 64;

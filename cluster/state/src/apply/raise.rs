@@ -2,16 +2,16 @@
 
 use super::work::{ApplyContext, Decided, reject};
 use super::{audit, documents, formation, settings, slots};
-use crate::command::{
-    ACCESS_FROM, Actor, COVERAGE_FROM, DELIVERY_FROM, POLICIES_FROM, RECOVERY_FROM, RaiseVersion,
-};
-use crate::keys;
+use crate::command::{Actor, RaiseVersion};
 use crate::outcome::Outcome;
-use crate::query;
 use crate::record::{AuditAction, ClusterSettings};
 use crate::rejection::Message;
 use crate::space::Space;
-use crate::version_gates::{ERASURE_RECORDS_FROM, SINK_ROUTES_FROM, SLOTS_FROM};
+use crate::version_gates::{
+    ACCESS_FROM, COVERAGE_FROM, DELIVERY_FROM, ERASURE_RECORDS_FROM, POLICIES_FROM, RECOVERY_FROM,
+    SINK_ROUTES_FROM, SLOTS_FROM,
+};
+use crate::{keys, query};
 
 /// Raises the version; never lowers it.
 pub(super) fn raise(work: &mut ApplyContext<'_>, actor: &Actor, command: &RaiseVersion) -> Decided {

@@ -188,9 +188,6 @@ impl Restoration {
     ///
     /// # Errors
     /// The row can't be decoded as its key space's record type.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn convert<'v>(
         &mut self,
         space: Space,

@@ -2,20 +2,17 @@
 
 use super::work::{ApplyContext, Decided, check_revision, reject};
 use super::{cascade, coverage, cursors, sink_history, sink_row, version};
-use crate::command::{
-    CreateSink, DELIVERY_FROM, DeleteSink, REPAIR_FROM, SeekSink, SeekTarget, UpdateSink,
-};
+use crate::command::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 use crate::ids::{DOCUMENT_KEY_BYTES_MAX, NAME_BYTES_MAX, OrgId, SinkId};
-use crate::keys;
 use crate::outcome::Outcome;
-use crate::query;
 use crate::record::{
     Cursor, FILTER_ENTRIES_MAX, Halt, HaltCause, SINK_SETTINGS_BYTES_MAX, SINK_TEXT_BYTES_MAX,
     SealedSecret, Sink, SinkFilter, SinkKind,
 };
 use crate::rejection::Message;
 use crate::space::Space;
-use crate::version_gates::SAFE_DEFAULTS_FROM;
+use crate::version_gates::{DELIVERY_FROM, REPAIR_FROM, SAFE_DEFAULTS_FROM};
+use crate::{keys, query};
 
 /// Creates an enabled sink with its cursor.
 pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decided {

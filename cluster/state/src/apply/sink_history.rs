@@ -2,12 +2,11 @@
 
 use super::work::{ApplyContext, Decided, truncated};
 use super::{cursors, version};
-use crate::command::DELIVERY_FROM;
-use crate::keys;
-use crate::query;
 use crate::record::response::without_response;
 use crate::record::{ATTEMPTS_KEPT, Attempt, DeliveryFailure, Sink};
 use crate::space::Space;
+use crate::version_gates::DELIVERY_FROM;
+use crate::{keys, query};
 
 /// Maximum number of warnings retained per sink.
 const WARNINGS_KEPT: usize = 8;

@@ -4,13 +4,11 @@ use std::collections::BTreeSet;
 
 use super::overlay::Overlay;
 use super::version;
-use crate::command::ADOPTION_FROM;
 use crate::ids::{AppId, OrgId};
-use crate::keys;
-use crate::query;
 use crate::record::{Formation, MESH_SLOTS_MAX, MeshIdOwner};
 use crate::space::{ReadError, Reader, Space};
-use crate::version_gates::SLOTS_FROM;
+use crate::version_gates::{ADOPTION_FROM, SLOTS_FROM};
+use crate::{keys, query};
 
 /// Assigns the lowest free slot to a new formation; `None` if none is free or the cluster version has no slots.
 pub(super) fn take(rows: &mut Overlay<'_>, owner: &MeshIdOwner) -> Result<Option<u16>, ReadError> {

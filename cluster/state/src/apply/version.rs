@@ -1,10 +1,11 @@
 //! Reads the cluster's version, and rejects commands that need a newer one.
 
 use super::overlay::Overlay;
-use crate::command::{Command, FIRST_VERSION};
+use crate::command::Command;
 use crate::query;
 use crate::rejection::Message;
 use crate::space::ReadError;
+use crate::version_gates::FIRST_VERSION;
 
 /// Returns the cluster's version.
 pub(super) fn current(overlay: &Overlay<'_>) -> Result<u16, ReadError> {

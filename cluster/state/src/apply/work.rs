@@ -2,7 +2,7 @@
 
 use super::overlay::Overlay;
 use super::{ApplyError, Effects, version};
-use crate::command::{IDENTITY_FROM, Origin};
+use crate::command::Origin;
 use crate::ids::{AppId, OrgId};
 use crate::outcome::Outcome;
 use crate::query;
@@ -10,6 +10,7 @@ use crate::record::{Formation, LastChange, Organization};
 pub(super) use crate::rejection::truncated;
 use crate::rejection::{Message, Verdict};
 use crate::space::ReadError;
+use crate::version_gates::IDENTITY_FROM;
 
 /// The entry's position, and the cluster's clock after advancing it for the entry.
 #[derive(Clone, Copy)]

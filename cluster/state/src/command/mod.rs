@@ -107,14 +107,13 @@ pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 
 pub use crate::record::actor::Actor;
 pub use crate::record::coverage::RepairFrom;
-pub use crate::version_gates::{
-    ACCESS_FROM, ADOPTION_FROM, CHECKPOINTS_FROM, COVERAGE_FROM, DELIVERY_FROM, DIVERGENCE_FROM,
-    FIRST_VERSION, IDENTITY_FROM, IMAGES_FROM, IMPORT_FROM, LIFECYCLE_FROM, LINKS_FROM,
-    MESSAGE_IDS_FROM, ORIGIN_FROM, PEAT_NODE_FROM, POLICIES_FROM, PRESENCE_FROM, RECOVERY_FROM,
-    RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
-};
+pub use formation_settings::ChangeFormationSettings;
+pub use maintenance::{ChangeClock, ClockJump, ContinueDeletion};
+pub use recovery::{ChangeRecovery, RecordUptime};
+pub use security_settings::ChangeSecuritySettings;
 
 use crate::ids::Hash32;
+use crate::version_gates::{FIRST_VERSION, IDENTITY_FROM, ORIGIN_FROM};
 
 /// Maximum size in bytes of one encoded envelope; the proposer splits a larger payload into staged parts.
 pub const ENVELOPE_BYTES_MAX: usize = 1 << 20;

@@ -215,9 +215,6 @@ pub enum Change<'c> {
 
 impl Command {
     /// Returns what the command does, and what it needs.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn describe(&self) -> Description<'_> {
         commands::describe(self)
     }

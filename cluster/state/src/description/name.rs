@@ -95,9 +95,6 @@ pub(crate) fn of_owner(owner: Option<&OrgId>) -> AuditAction {
 
 impl AuditEntry {
     /// Returns the entry's true name, if its action is a more general one.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn true_name(&self) -> Option<AuditName> {
         self.detail(OPERATION_DETAIL).map_or_else(|| before_version_10(self), AuditName::parse)
     }

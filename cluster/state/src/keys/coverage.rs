@@ -29,7 +29,7 @@ pub fn bound_ids_from() -> Vec<u8> {
     kinds::BOUND_IDS_FROM.prefix(&[]).into_bytes()
 }
 
-/// Returns the key of [`crate::internal::proxied_sinks_from`] in [`crate::Space::Cluster`].
+/// Returns the key of [`crate::query::proxied_sinks_from`] in [`crate::Space::Cluster`].
 pub(crate) fn proxied_sinks_from() -> Vec<u8> {
     kinds::PROXIED_SINKS_FROM.prefix(&[]).into_bytes()
 }

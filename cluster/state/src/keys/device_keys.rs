@@ -4,7 +4,7 @@
 use super::{KeyRange, kinds};
 use crate::ids::{AppId, OrgId, PublicKey};
 
-/// Returns the key of a device's [`crate::internal::FormerKeys`].
+/// Returns the key of a device's [`crate::record::FormerKeys`].
 pub(crate) fn former_keys(org: &OrgId, app: &AppId, current: &PublicKey) -> Vec<u8> {
     kinds::FORMER_KEYS.in_formation(org, app).fixed(&current.0).into_bytes()
 }

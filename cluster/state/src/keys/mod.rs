@@ -18,7 +18,6 @@ mod presence;
 pub(crate) mod recovery;
 mod rotation;
 
-use self::kinds::RowKind;
 use crate::codec::{Key, take_text};
 use crate::ids::{AppId, MeshNodeId, NodeId, OrgId, PublicKey, ScopedId, SinkId, TokenId};
 use crate::record::{AuditMark, ClusterKey, Due, Grantee, ImportKey, ImportSource, RoleBinding};
@@ -26,6 +25,7 @@ use crate::record::{AuditMark, ClusterKey, Due, Grantee, ImportKey, ImportSource
 pub use coverage::*;
 pub use directory::*;
 pub use documents::*;
+pub use kinds::{Bound, Owner, Removal, RowKind};
 pub use notification::*;
 pub use presence::*;
 pub use rotation::*;

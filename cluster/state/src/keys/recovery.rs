@@ -4,7 +4,7 @@ use super::{KeyRange, kinds};
 use crate::codec::take_text;
 use crate::ids::{AppId, DocumentKey, OrgId, PublicKey};
 
-/// Returns the key of an [`crate::internal::ErasedDocument`] in [`crate::Space::Cluster`].
+/// Returns the key of an [`crate::record::ErasedDocument`] in [`crate::Space::Cluster`].
 pub(crate) fn erased_document(org: &OrgId, app: &AppId, document: &DocumentKey) -> Vec<u8> {
     kinds::ERASED_DOCUMENT.in_formation(org, app).text(document.as_str()).into_bytes()
 }
@@ -17,7 +17,7 @@ pub(crate) fn erased_document_of(key: &[u8]) -> Option<(OrgId, AppId, DocumentKe
         .map(|((org, app), key)| (org, app, key))
 }
 
-/// Returns the key of a formation's [`crate::internal::Uptime`] in [`crate::Space::Peer`].
+/// Returns the key of a formation's [`crate::record::Uptime`] in [`crate::Space::Peer`].
 pub(crate) fn uptime(org: &OrgId, app: &AppId) -> Vec<u8> {
     kinds::UPTIME.in_formation(org, app).into_bytes()
 }

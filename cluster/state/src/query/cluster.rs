@@ -1,7 +1,6 @@
 //! Reads of cluster-wide state.
 
 use super::record;
-use crate::command::RECOVERY_FROM;
 use crate::ids::OrgId;
 use crate::keys::{self, OwnedRow};
 use crate::record::{
@@ -9,6 +8,7 @@ use crate::record::{
     RELEARNING_MS,
 };
 use crate::space::{ReadError, Reader, Space};
+use crate::version_gates::RECOVERY_FROM;
 
 /// Returns the cluster's settings, `None` before it is initialized.
 pub fn settings(reader: &dyn Reader) -> Result<Option<ClusterSettings>, ReadError> {

@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 
 use super::organization::organizations_in;
 use super::{counters, scan_records};
-use crate::command::COVERAGE_FROM;
-use crate::ids::AppId;
-use crate::ids::OrgId;
+use crate::ids::{AppId, OrgId};
 use crate::keys;
-use crate::record::{DeletedContent, DeletionReason};
-use crate::record::{JournalEvent, JournalRow};
+use crate::record::{DeletedContent, DeletionReason, JournalEvent, JournalRow};
 use crate::space::{ReadError, Reader, Space};
+use crate::version_gates::COVERAGE_FROM;
 
 /// The range of an organization's journal: the events above `trimmed`, up to and including `last`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

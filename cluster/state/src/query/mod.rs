@@ -59,8 +59,9 @@ pub use content::{
     application_key, collection_policies, document_notes, document_requests, document_totals,
     erasing_organizations, erasures, has_event, live_documents, sink_decoding,
 };
-pub use coverage::{coverage, deleted_formations, discarded_event};
+pub use coverage::{coverage, deleted_formations, deleted_sinks, discarded_event};
 pub use dead_letter::{dead_letter, dead_letter_event, dead_letters};
+pub use device_keys::{all_former_keys, current_key, device_keys, former_keys};
 pub use directory::{
     account, accounts, directory_entry, directory_trust, governs_group, indexed_entries,
     indexed_ids, provisioning, scan_directory, session_secret,
@@ -79,10 +80,13 @@ pub use evidence::{
     admitted_by, audit_key, audit_mark, forwarding, forwarding_credentials, forwardings,
     marked_entry,
 };
+pub use expiry::next_expiry;
 pub use formation::{
     active_formations, formation, formations, formations_in_slot_order, genesis, link_report,
     link_settings, mesh_id_owner, peer, peers, shared_port_key,
 };
+pub use formation_settings::formation_settings;
+pub use generated_keys::{GeneratedKey, KeyKind, keys_before_fips};
 pub use history::{
     IndexedChange, change_sequence, document_base, document_checkpoint, document_content,
     document_state, history_usage, history_usages, scan_change_index, scan_changes,
@@ -97,6 +101,10 @@ pub use journal::{
     is_content_deleted, journal_bounds, journal_events, journal_organizations, journal_row,
     missed_deletions, observed_after, sequence_at,
 };
+pub use maintenance::{
+    DELETION_IN_PROGRESS, clock_gaps, clock_jump, deleting_organizations, is_being_deleted,
+    limits_versions, proxied_sinks_from, uptime,
+};
 pub use membership::{removed_node, removed_nodes};
 pub use notification::{all_notifiers, notifier, notifier_secret, notifiers};
 pub use organization::{
@@ -106,13 +114,26 @@ pub use organization::{
 pub use past_version::{
     next_with_past_versions, past_version_after, past_version_at, scan_past_versions,
 };
-pub use presence::{contact_hours, device_presence, device_presences, presence_settings};
+pub use presence::{
+    contact_hours, device_presence, device_presences, presence_after_removal, presence_settings,
+};
+pub use recovery::{
+    erased_after, erased_document, erased_documents, lacks_record, publishes_withheld,
+    recovery_destinations, recovery_records,
+};
 pub use relocation::{
     is_chain_closed, known_as, moving_organizations, relocation, relocations, successors,
+};
+pub use restore::{
+    all_formations, awaits_confirmation, cursor_lag, expected_log, is_held, predecessors,
+    reopened_rotations, restore_state, unconfirmed_certificates,
 };
 pub use rotation::{is_renewable, previous_genesis, renewal_grace, returning_node, rotation};
 pub use rule::{has_provider, rules, rules_revision};
 pub use sealing::{SealedRow, key_rewrap, node_keys, scan_sealed};
+pub use security_settings::{
+    IdleTimeouts, REQUIRE_FIPS, notice_id, requires_fips, security_settings,
+};
 pub use sink::{all_sinks, cursor, sink, sink_credentials, sink_history, sinks};
 
 use crate::codec;

@@ -15,7 +15,7 @@ pub struct Actor {
     /// The request's `x-request-id`; empty for leader-only commands.
     #[n(2)]
     pub request_id: String,
-    /// How a user signed in, or the type of credential a device presented. Only set since [`crate::command::IDENTITY_FROM`].
+    /// How a user signed in, or the type of credential a device presented. Only set since [`crate::version_gates::IDENTITY_FROM`].
     #[n(3)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,

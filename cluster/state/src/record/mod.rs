@@ -86,6 +86,8 @@ pub use deletion::{
 pub use delivery::{
     ATTEMPTS_KEPT, Attempt, DeliveryFailure, Halt, HaltCause, REPAIRS_KEPT, Repair, SinkHistory,
 };
+pub use device_keys::{FORMER_KEYS_MAX, FormerKey, FormerKeys, KeyChange};
+pub use differences::KnownDifferences;
 pub use directory::{
     ALIASES_MAX, DIRECTORY_ENTRIES_MAX, DIRECTORY_TRUST_MS_DEFAULT, Directory, DirectoryEntry,
     DirectoryIndex, DirectoryTrust, EntryContent, EntryKind, Provisioning,
@@ -100,6 +102,7 @@ pub use enrollment::{
     REQUESTS_PER_FORMATION_MAX, REQUESTS_PER_SOURCE_MAX, TOKEN_LABEL_BYTES_MAX,
     TOKENS_PER_FORMATION_MAX, keyless_subject, source_network,
 };
+pub use erased::{ErasedDocument, ErasureTerms, ErasureTrace};
 pub use formation::{
     EnrollmentPolicy, Formation, FormationStatus, MESH_SLOTS_MAX, MeshIdOwner,
     PEER_ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX, PEERS_PER_FORMATION_MAX, Peer, PeerDialect,
@@ -139,16 +142,23 @@ pub use organization::{Organization, OrganizationCounters, OrganizationQuotas, O
 pub use past_version::{PAST_VERSION_BYTES_MAX, PastVersion};
 pub use payload::{Payload, Redaction};
 pub use peat_preset::PEAT_PRESET;
+pub use pending_deletion::PendingDeletion;
+pub use periods::{DeletedDestination, DeletedSink, DeliveryPeriod, DeliveryPeriods, SinkLocation};
 pub use policy::{
     ABSENCE_MS_DEFAULT, CollectionPolicies, CollectionPolicy, Decoding, POLICIES_MAX,
     POLICY_DURATION_MS_MIN, POLICY_TEXT_BYTES_MAX, VERSION_FIELDS_MAX, may_remove_more,
 };
 pub use presence::{
     CONTACT_HOURS, CONTACT_INTERVAL_MS_MIN, ContactHour, DevicePresence, Expectation,
-    PresenceSettings, PresenceState,
+    PRESENCE_ACTOR, PresenceSettings, PresenceState,
 };
 pub use provider::{GROUPS_MAX, PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Person, Provider};
+pub use raise::raised_at_least;
+pub use recovery::{
+    ExpectedLog, RecoveryFact, RecoveryLog, RecoveryRecord, RestoreState, Sighting,
+};
 pub use relocation::{Relocation, RelocationPhase, Successor};
+pub use response::{with_response, without_response};
 pub use role::{
     BINDINGS_MAX, Grant, GrantError, Grantee, PERSON_NAME_BYTES_MAX, Role, RoleBinding, Stamp,
     is_plain_name,
@@ -163,3 +173,5 @@ pub use sink::{
     CHECKPOINT_BYTES_MAX, CURSOR_RANGES_MAX, Cursor, DeliveryOrder, FILTER_ENTRIES_MAX,
     SINK_SETTINGS_BYTES_MAX, SINK_TEXT_BYTES_MAX, Sink, SinkFilter, SinkKind, SinkStart,
 };
+pub use uptime::Uptime;
+pub use withheld::WithheldContent;

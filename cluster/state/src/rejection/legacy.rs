@@ -5,7 +5,7 @@
 //! same bytes for the same log entry (INV-10). For the same reason, limits and names are spelled out here
 //! rather than shared with code that may change.
 //!
-//! This module can be deleted when [`crate::command::FIRST_VERSION`] reaches 8.
+//! This module can be deleted when [`crate::version_gates::FIRST_VERSION`] reaches 8.
 
 use super::{Message, RecordKind};
 use crate::ids::{NameError, NodeIdError};

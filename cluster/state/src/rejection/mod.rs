@@ -33,8 +33,8 @@ pub use message::{Message, RecordKind};
 use minicbor::{Decode, Encode};
 
 use crate::codec::{self, DecodeError};
-use crate::command::MESSAGE_IDS_FROM;
 use crate::outcome::{Outcome, Rejection, RejectionKind};
+use crate::version_gates::MESSAGE_IDS_FROM;
 
 /// A rejection as an idempotency record stores it.
 ///

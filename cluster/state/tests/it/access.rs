@@ -1,9 +1,10 @@
 //! Features of cluster version 6: per-formation mesh access, case-insensitive uniqueness of organization
 //! IDs, and restored clusters that are held until released.
 
-use peat_gateway_state::command::{ACCESS_FROM, FIRST_VERSION, RaiseVersion, UpdateSettings};
+use peat_gateway_state::command::{RaiseVersion, UpdateSettings};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::MeshAccess;
+use peat_gateway_state::version_gates::{ACCESS_FROM, FIRST_VERSION};
 use peat_gateway_state::{Command, Outcome, query};
 
 use crate::support::Cluster;

@@ -4,6 +4,7 @@ use peat_gateway_state::command::*;
 use peat_gateway_state::ids::{MeshNodeId, ScopedId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::*;
+use peat_gateway_state::version_gates::IDENTITY_FROM;
 use peat_gateway_state::{Outcome, Space, query};
 use proptest::test_runner::TestRunner;
 

@@ -3,11 +3,11 @@
 //! The invariant: a credential that has expired is revived only by a reset, and only if a forward jump alone expired it.
 
 use peat_gateway_state::command::{
-    ChangeAccess, ChangeLifecycle, CommitCursors, CreateApiToken, CreateToken, Extension,
-    OpenSession, PutProvider, SignedCertificate,
+    ChangeAccess, ChangeClock, ChangeLifecycle, ClockJump, CommitCursors, CreateApiToken,
+    CreateToken, Extension, OpenSession, PutProvider, SignedCertificate,
 };
 use peat_gateway_state::ids::ScopedId;
-use peat_gateway_state::internal::{ChangeClock, ClockJump, clock_gaps, next_expiry};
+use peat_gateway_state::query::{clock_gaps, next_expiry};
 use peat_gateway_state::record::{
     ApiToken, Approval, Directory, EnrollmentToken, Grant, GuardedAction, Holder, Role, Session,
 };

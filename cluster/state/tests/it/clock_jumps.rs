@@ -1,8 +1,10 @@
 //! A jump of the clock removes nothing, and undoing it revives no credential that had ended before.
 
-use peat_gateway_state::command::{CreateToken, Extension, SetAuditRetention, TrimAudit};
-use peat_gateway_state::internal::{ChangeClock, ClockJump, clock_jump};
+use peat_gateway_state::command::{
+    ChangeClock, ClockJump, CreateToken, Extension, SetAuditRetention, TrimAudit,
+};
 use peat_gateway_state::outcome::code;
+use peat_gateway_state::query::clock_jump;
 use peat_gateway_state::{Command, Outcome, query};
 
 use crate::support::enroll::{by_token, issue, new_token, revoke_token, signed};

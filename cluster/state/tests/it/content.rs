@@ -1,10 +1,11 @@
 //! Documents that end: the quota of live documents, the bound on remembered deletions, and erasure.
 
 use peat_gateway_state::command::*;
+use peat_gateway_state::description::AuditName;
 use peat_gateway_state::ids::PublicKey;
-use peat_gateway_state::internal::{AuditName, ErasureTerms, erased_document};
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::record::*;
+use peat_gateway_state::query::erased_document;
+use peat_gateway_state::record::{ErasureTerms, *};
 use peat_gateway_state::space::Space;
 use peat_gateway_state::{Command, query};
 

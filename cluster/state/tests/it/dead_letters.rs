@@ -4,6 +4,7 @@ use peat_gateway_state::command::*;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::*;
 use peat_gateway_state::space::Space;
+use peat_gateway_state::version_gates::{DELIVERY_FROM, IDENTITY_FROM};
 use peat_gateway_state::{Outcome, query};
 
 use crate::support::Cluster;

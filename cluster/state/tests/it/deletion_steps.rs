@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use peat_gateway_state::command::Extension;
-use peat_gateway_state::internal::{
-    ContinueDeletion, DELETION_IN_PROGRESS, DELETION_STEPS_FROM, deleting_organizations,
-};
+use peat_gateway_state::command::{ContinueDeletion, Extension};
+use peat_gateway_state::query::{DELETION_IN_PROGRESS, deleting_organizations};
 use peat_gateway_state::record::EventKind;
+use peat_gateway_state::version_gates::DELETION_STEPS_FROM;
 use peat_gateway_state::{Command, Outcome, Space, VERSION, keys, query};
 
 use crate::support::make::{self, app, org};
@@ -89,7 +88,7 @@ fn steps_remove_exactly_the_rows_that_one_entry_did() {
     for delete in [make::delete_organization("acme"), make::delete_formation("acme", "alpha")] {
         let mut old = populated(DELETION_STEPS_FROM - 1);
         // Later versions store further rows, which the old one can't have.
-        let mut new = populated(peat_gateway_state::internal::SAFE_DEFAULTS_FROM - 1);
+        let mut new = populated(peat_gateway_state::version_gates::SAFE_DEFAULTS_FROM - 1);
         old.done(delete.clone());
         assert!(!is_deleting(&old));
         assert!(send_bounded(&mut new, delete));

@@ -1,6 +1,6 @@
 //! Walks every command through every condition that a guard distinguishes (ADR 0070).
 
-use peat_gateway_state::internal::{Approval, Audit, Effect, Permission, Request};
+use peat_gateway_state::description::{Approval, Audit, Effect, Permission, Request};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{AuditAction, AuditEntry, ClusterKey, ClusterOrigin};
 use peat_gateway_state::{Command, Outcome, Space, codec, keys, query};

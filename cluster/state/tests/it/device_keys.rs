@@ -7,9 +7,9 @@ use peat_gateway_state::command::{
     ReportPresence, Transition,
 };
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
-use peat_gateway_state::internal::{FORMER_KEYS_MAX, all_former_keys, current_key, device_keys};
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::record::PresenceState;
+use peat_gateway_state::query::{all_former_keys, current_key, device_keys};
+use peat_gateway_state::record::{FORMER_KEYS_MAX, PresenceState};
 use peat_gateway_state::{Command, Outcome, query};
 use proptest::prelude::*;
 

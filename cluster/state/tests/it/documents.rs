@@ -5,6 +5,7 @@ use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::query::{self, DocumentContent};
 use peat_gateway_state::record::{Alternative, Divergence, Document, EventKind};
 use peat_gateway_state::space::Space;
+use peat_gateway_state::version_gates::FIRST_VERSION;
 use peat_gateway_state::{Command, Outcome};
 
 use crate::support::Cluster;

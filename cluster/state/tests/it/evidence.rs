@@ -2,6 +2,7 @@
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::record::*;
+use peat_gateway_state::version_gates::IDENTITY_FROM;
 use peat_gateway_state::{Command, Envelope, Space, query};
 
 use crate::support::Cluster;

@@ -1,8 +1,8 @@
 //! A key is reported from the moment at which the FIPS build becomes required, until it is replaced.
 
 use peat_gateway_state::Command;
-use peat_gateway_state::command::*;
-use peat_gateway_state::internal::{ChangeSecuritySettings, KeyKind, keys_before_fips};
+use peat_gateway_state::command::{ChangeSecuritySettings, *};
+use peat_gateway_state::query::{KeyKind, keys_before_fips};
 
 use crate::callers::{id, prepared};
 use crate::support::make::{self, app, hash, org};

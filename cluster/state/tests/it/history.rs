@@ -3,6 +3,7 @@
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::{Hash32, PublicKey};
 use peat_gateway_state::record::*;
+use peat_gateway_state::version_gates::CHECKPOINTS_FROM;
 use peat_gateway_state::{Command, Outcome, Space, query};
 
 use crate::support::make::{self, app, doc, hash, org};

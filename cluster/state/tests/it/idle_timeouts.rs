@@ -1,8 +1,8 @@
 //! The idle timeouts of sessions, as security settings.
 
-use peat_gateway_state::command::{ChangeAccess, Extension};
-use peat_gateway_state::internal::{ChangeSecuritySettings, IdleTimeouts, next_expiry};
+use peat_gateway_state::command::{ChangeAccess, ChangeSecuritySettings, Extension};
 use peat_gateway_state::outcome::code;
+use peat_gateway_state::query::{IdleTimeouts, next_expiry};
 use peat_gateway_state::record::{Grant, Grantee, Role};
 use peat_gateway_state::{Command, Space};
 

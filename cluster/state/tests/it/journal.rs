@@ -2,10 +2,10 @@
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::query;
 use peat_gateway_state::record::*;
 use peat_gateway_state::space::Space;
-use peat_gateway_state::{Command, Outcome, codec};
+use peat_gateway_state::version_gates::FIRST_VERSION;
+use peat_gateway_state::{Command, Outcome, codec, query};
 
 use crate::support::make::{self, app, doc, hash, org};
 use crate::support::{Cluster, Without};

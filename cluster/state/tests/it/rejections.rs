@@ -277,7 +277,7 @@ const COVERED_ELSEWHERE: &[&str] = &[
     // clock_jumps.rs
     "clock_conflict",
     // deletion_steps.rs
-    peat_gateway_state::internal::DELETION_IN_PROGRESS,
+    peat_gateway_state::query::DELETION_IN_PROGRESS,
     // idempotency.rs
     code::IDEMPOTENCY_KEY_REUSED,
     code::INVALID_IDEMPOTENCY_KEY,

@@ -4,6 +4,7 @@ use peat_gateway_state::command::*;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::*;
+use peat_gateway_state::version_gates::REPAIR_FROM;
 
 use crate::dead_letters::{cursor, journalled, journalled_in};
 use crate::delivery::{advance, report, sink};

@@ -3,17 +3,16 @@
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::apply::restore::{Backup, Facts, RAISE, Restoration, each_row, raise};
 use peat_gateway_state::command::{
-    ChangeTrust, ClaimEpoch, Extension, Fence, Idempotency, RotationStart, TrustChange,
-    UpdateSettings,
+    ChangeRecovery, ChangeTrust, ClaimEpoch, Extension, Fence, Idempotency, RotationStart,
+    TrustChange, UpdateSettings,
 };
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::internal::{
-    ChangeRecovery, RecoveryFact, RecoveryRecord, cursor_lag, expected_log, is_held, lacks_record,
-    predecessors, recovery_records, restore_state,
+use peat_gateway_state::query::{
+    self, AuditVerdict, cursor_lag, expected_log, is_held, lacks_record, predecessors,
+    recovery_records, restore_state,
 };
-use peat_gateway_state::query::{self, AuditVerdict};
-use peat_gateway_state::record::*;
+use peat_gateway_state::record::{RecoveryFact, RecoveryRecord, *};
 use peat_gateway_state::space::{ReadError, Space};
 use peat_gateway_state::{Applied, Command, EntryPosition, Envelope, Outcome, apply, codec, keys};
 

@@ -4,6 +4,7 @@ use peat_gateway_state::Command;
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::record::*;
+use peat_gateway_state::version_gates::FIRST_VERSION;
 
 use crate::golden::{change, enrollment_commands, filter, kinds};
 use crate::support::make::{self, app, doc, hash, org, sink_id};

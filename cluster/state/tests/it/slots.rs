@@ -1,10 +1,10 @@
 //! Mesh slots: each formation's dedicated offset in a node's port range, since cluster version 5.
 
-use peat_gateway_state::command::{FIRST_VERSION, RaiseVersion};
+use peat_gateway_state::command::RaiseVersion;
 use peat_gateway_state::ids::AppId;
-use peat_gateway_state::query;
 use peat_gateway_state::record::{FormationStatus, MESH_SLOTS_MAX, OrganizationQuotas};
-use peat_gateway_state::{Command, VERSION};
+use peat_gateway_state::version_gates::FIRST_VERSION;
+use peat_gateway_state::{Command, VERSION, query};
 
 use crate::support::Cluster;
 use crate::support::make::{self, app, org};

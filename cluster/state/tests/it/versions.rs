@@ -4,15 +4,14 @@ use std::collections::BTreeSet;
 
 use peat_gateway_state::apply::ApplyError;
 use peat_gateway_state::command::*;
-use peat_gateway_state::internal::proxied_sinks_from;
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::query;
+use peat_gateway_state::query::proxied_sinks_from;
 use peat_gateway_state::record::{AuditAction, ClusterSettings, Peer, PeerDialect};
-use peat_gateway_state::{Command, Envelope, Outcome, RejectionKind, VERSION, codec};
+use peat_gateway_state::version_gates::FIRST_VERSION;
+use peat_gateway_state::{Command, Envelope, Outcome, RejectionKind, VERSION, codec, query};
 
 use crate::samples;
-use crate::support::Cluster;
-use crate::support::make;
+use crate::support::{Cluster, make};
 
 /// The variants that the first release supports. Never add to this list.
 const FIRST_RELEASE: &[&str] = &[

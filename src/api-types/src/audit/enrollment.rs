@@ -2,7 +2,7 @@
 //!
 //! Verifying an export compares these fields with a new derivation, so existing entries must keep their values.
 
-use peat_gateway_state::internal::{QualifiedName, TokenPrincipal};
+use peat_gateway_state::audit_text::{QualifiedName, TokenPrincipal};
 use peat_gateway_state::record::{AuditAction, AuditEntry};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -2,8 +2,8 @@
 //! everything needed to recompute the entry's hash.
 
 use peat_gateway_state::audit::chain_name;
+use peat_gateway_state::description::OPERATION_DETAIL;
 use peat_gateway_state::ids::{Hash32, OrgId};
-use peat_gateway_state::internal::OPERATION_DETAIL;
 use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
 use peat_gateway_state::{Actor, codec};
 use serde::{Deserialize, Serialize};

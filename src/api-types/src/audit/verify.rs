@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_crypto::internal::ed25519;
+use peat_gateway_crypto::ed25519;
 use peat_gateway_state::audit::entry_hash;
 use peat_gateway_state::ids::{Hash32, PublicKey};
 use peat_gateway_state::query::AuditFault;

@@ -60,9 +60,6 @@ pub struct DevicePresenceView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit: Option<DeviceUnit>,
     /// The IDs by which the key of a document can name it, whatever the caller may see. They are never sent.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     #[serde(skip)]
     pub known_ids: Vec<String>,
 }

@@ -4,9 +4,9 @@ use peat_gateway_api_types::{
     AlarmView, ClusterView, NodeView, RemovedView, RestoredView, RoleView,
 };
 use peat_gateway_cluster::{Alarm, NodeStatus, Role};
-use peat_gateway_control::restored::Restored;
-use peat_gateway_control::status::ClusterStatus;
-use peat_gateway_control::stopping::StopAdvice;
+use peat_gateway_control::backups::restored::Restored;
+use peat_gateway_control::cluster::status::ClusterStatus;
+use peat_gateway_control::cluster::stopping::StopAdvice;
 
 use super::upgrade::upgrade_view;
 

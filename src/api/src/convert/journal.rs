@@ -1,8 +1,8 @@
 //! Conversions for journal events.
 
 use peat_gateway_api_types::EventView;
-use peat_gateway_control::journal::Event;
-use peat_gateway_state::internal::PRESENCE_ACTOR;
+use peat_gateway_control::organizations::journal::Event;
+use peat_gateway_state::record::PRESENCE_ACTOR;
 use serde::Serialize;
 use serde_json::value::RawValue;
 

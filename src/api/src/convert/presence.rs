@@ -1,7 +1,7 @@
 //! Conversions for peers and devices.
 
 use peat_gateway_api_types::{DeviceView, PeerView};
-use peat_gateway_control::presence::{Device, KnownPeer};
+use peat_gateway_control::devices::presence::{Device, KnownPeer};
 
 /// Describes a device with its certificate and connection.
 pub(crate) fn device_view(

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use axum::http::Uri;
 use peat_gateway_api_types::query::ListQuery;
 use peat_gateway_control::{Error, Kind, Page, Reply};
-use peat_gateway_host::internal::spawn_blocking;
+use peat_gateway_host::blocking::spawn_blocking;
 use serde::{Deserialize, Serialize};
 
 use super::paging::{cursor_after, next_page_url};

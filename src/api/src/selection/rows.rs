@@ -1,10 +1,9 @@
 //! What each listing can search, filter and sort. `docs/reference/api.md` has the same table.
 
-use peat_gateway_api_types::internal::natural_key;
 use peat_gateway_api_types::{
     ApiTokenView, BindingView, DevicePresenceView, DeviceView, FormationResource, FormationSummary,
     InboxEntry, LinkView, OpenSessionView, OrganizationView, PeerView, RevocationView,
-    SinkResource, SummaryView, TokenView,
+    SinkResource, SummaryView, TokenView, natural_key,
 };
 use peat_gateway_host::clock::unix_ms;
 use serde::Serialize;

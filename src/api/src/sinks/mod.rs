@@ -12,8 +12,8 @@ use peat_gateway_api_types::{
     CredentialNames, DeletionPreview, SinkBody, SinkPatch, SinkResource, SinkSpec, SinkView,
 };
 use peat_gateway_control::Reply;
-use peat_gateway_control::removal::Part;
-use peat_gateway_control::scope::Scope;
+use peat_gateway_control::organizations::removal::Part;
+use peat_gateway_control::requests::scope::Scope;
 use peat_gateway_control::sinks::WrittenSink;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;

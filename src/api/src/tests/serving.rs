@@ -17,7 +17,7 @@ struct TestServer {
 }
 
 async fn start() -> TestServer {
-    peat_gateway_crypto::internal::tls::install_provider();
+    peat_gateway_crypto::tls::install_provider();
     let (service, cluster) = service();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

@@ -62,7 +62,7 @@ async fn connect(
 ) -> io::Result<TlsStream<TcpStream>> {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.der().clone()).unwrap();
-    let provider = peat_gateway_crypto::internal::tls::provider();
+    let provider = peat_gateway_crypto::tls::provider();
     let mut client = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()

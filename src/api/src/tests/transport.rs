@@ -60,7 +60,7 @@ async fn a_request_is_accepted_from_loopback_or_a_trusted_proxy_that_terminated_
 
 #[tokio::test]
 async fn a_request_over_tls_is_accepted_from_any_source() {
-    peat_gateway_crypto::internal::tls::install_provider();
+    peat_gateway_crypto::tls::install_provider();
     let files = tls::Files::new();
     let authority = reqwest::Certificate::from_pem(files.write(2100).pem().as_bytes()).unwrap();
     let client = reqwest::Client::builder().no_proxy().tls_certs_only([authority]).build().unwrap();

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use peat_gateway_crypto::internal::{constant_time, mac, sha256};
+use peat_gateway_crypto::{constant_time, mac, sha256};
 use peat_gateway_state::ids::Hash32;
 
 /// The set of admin tokens, stored only as hashes. Clones share the set, so a replacement affects all of them.

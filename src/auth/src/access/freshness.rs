@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use peat_gateway_service::internal::expiry_time;
-use peat_gateway_state::command::{ChangeLifecycle, LIFECYCLE_FROM};
+use peat_gateway_service::expiry_time;
+use peat_gateway_state::command::ChangeLifecycle;
 use peat_gateway_state::query;
+use peat_gateway_state::version_gates::LIFECYCLE_FROM;
 
 use super::standing::{REVALIDATION_PENDING, revalidation_pending};
 use super::{Authenticator, Caller, Credential, SignedIn};

@@ -4,9 +4,10 @@ use std::net::IpAddr;
 
 use peat_gateway_cluster::Consistency;
 use peat_gateway_config::Network;
-use peat_gateway_service::internal::expiry_time;
+use peat_gateway_service::expiry_time;
+use peat_gateway_state::command::ClockJump;
 use peat_gateway_state::ids::{Hash32, ScopedId};
-use peat_gateway_state::internal::{ClockJump, IdleTimeouts};
+use peat_gateway_state::query::IdleTimeouts;
 use peat_gateway_state::record::{
     ApiToken, GROUPS_MAX, Grant, Holder, PERSON_NAME_BYTES_MAX, Person, Provider, Role,
     SESSION_IDLE_MS, Session, is_plain_name,

@@ -31,10 +31,10 @@ pub use admin_tokens::Tokens;
 pub use approvals::Approvals;
 pub use credential::Credential;
 pub use listing::Listing;
-pub use peat_gateway_service::internal::{
+pub use peat_gateway_service::{
     Caller, HeldGrant, Named, Resource, SignedIn, authorize, unauthenticated,
 };
-pub use peat_gateway_state::internal::Operation;
+pub use peat_gateway_state::description::Operation;
 pub use secret::{Purpose, Secret};
 pub use standing::{Revalidation, TokenStanding};
 use usage::Usage;

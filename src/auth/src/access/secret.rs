@@ -9,7 +9,7 @@
 
 use std::fmt;
 
-use peat_gateway_crypto::internal::{random, sha256};
+use peat_gateway_crypto::{random, sha256};
 use peat_gateway_state::ids::{Hash32, ScopedId};
 use zeroize::Zeroizing;
 

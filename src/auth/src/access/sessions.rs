@@ -2,17 +2,18 @@
 //! is still valid.
 
 use peat_gateway_cluster::Consistency;
-use peat_gateway_service::internal::expiry_time;
+use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::{
-    ChangeAccess, ChangeLifecycle, EndProviderSessions, LIFECYCLE_FROM, OpenSession,
+    ChangeAccess, ChangeLifecycle, EndProviderSessions, OpenSession,
 };
 use peat_gateway_state::ids::{OrgId, ScopedId};
-use peat_gateway_state::internal::IdleTimeouts;
 use peat_gateway_state::outcome::code;
+use peat_gateway_state::query::IdleTimeouts;
 use peat_gateway_state::record::{
     Account, ApiToken, EnrollmentToken, GrantError, Grantee, Holder, Identity, Offboarded, Person,
     PersonId, SESSION_IDLE_MS, SUBJECT_PREFIX, Session, TimedHash, is_plain_name,
 };
+use peat_gateway_state::version_gates::LIFECYCLE_FROM;
 use peat_gateway_state::{Actor, Envelope, Outcome, Reader, Space, keys, query};
 use zeroize::Zeroizing;
 

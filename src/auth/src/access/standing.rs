@@ -1,7 +1,7 @@
 //! Decides whether the basis of a person's session or API token still holds (ADR 0054). Every request evaluates
 //! this against the replicated state, so access expires even if no leader is there to revoke it.
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{ApiToken, Identity, Person, Provider, Session, SessionBasis};
 use peat_gateway_state::{Reader, query};

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::Diagnosis;
-use peat_gateway_host::problems::{Problem, ProblemKind};
-use peat_gateway_state::command::{ChangeAccess, ChangeLifecycle, LIFECYCLE_FROM};
+use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind};
+use peat_gateway_state::command::{ChangeAccess, ChangeLifecycle};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Person, Role, RoleBinding};
+use peat_gateway_state::version_gates::LIFECYCLE_FROM;
 use peat_gateway_state::{Actor, Envelope, query};
 
 use super::{Authenticator, Caller, Credential, SignedIn};

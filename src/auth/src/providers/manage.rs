@@ -1,6 +1,6 @@
 //! Creates, reads, updates, checks and deletes providers. An `org` of `None` means the platform.
 
-use peat_gateway_api_types::internal::REMOVE_CLIENT_SECRET;
+use peat_gateway_api_types::REMOVE_CLIENT_SECRET;
 use peat_gateway_config::Secret;
 use peat_gateway_identity::Finding;
 use peat_gateway_state::command::{ChangeAccess, PutProvider};
@@ -10,11 +10,11 @@ use peat_gateway_state::{Outcome, query};
 use serde_json::Value;
 
 use super::cache::secret_binding;
-use super::definition::invalid;
-use super::definition::{changed, read_protocol};
-use super::groups;
+use super::definition::{changed, invalid, read_protocol};
 use super::verifier::CredentialVerifier;
-use super::{Changes, Definition, ProviderKind, Providers, StoredProvider, UsedFor, no_provider};
+use super::{
+    Changes, Definition, ProviderKind, Providers, StoredProvider, UsedFor, groups, no_provider,
+};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Kind, Reply, existing_organization, org_id, unexpected};
 

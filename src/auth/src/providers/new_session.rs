@@ -1,10 +1,11 @@
 //! Opens the session of a verified sign-in, with what its revalidation needs.
 
-use peat_gateway_service::internal::expiry_time;
+use peat_gateway_service::expiry_time;
 use peat_gateway_state::Envelope;
-use peat_gateway_state::command::{ChangeLifecycle, LIFECYCLE_FROM};
+use peat_gateway_state::command::ChangeLifecycle;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{SESSION_LIFE_MS, SessionBasis, TimedHash};
+use peat_gateway_state::version_gates::LIFECYCLE_FROM;
 
 use super::cache::CachedProvider;
 use super::session_secret::SessionSecret;

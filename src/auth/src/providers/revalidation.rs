@@ -10,10 +10,10 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use peat_gateway_cluster::Handle;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_service::internal::expiry_time;
+use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::{ChangeAccess, ChangeLifecycle};
 use peat_gateway_state::ids::ScopedId;
-use peat_gateway_state::internal::IdleTimeouts;
+use peat_gateway_state::query::IdleTimeouts;
 use peat_gateway_state::record::{Holder, Person, Provider, SealedSecret, Session, SessionBasis};
 use peat_gateway_state::{Command, Envelope, Reader, query};
 

@@ -11,7 +11,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use peat_gateway_crypto::internal::{random, sha256};
+use peat_gateway_crypto::{random, sha256};
 use peat_gateway_identity::oidc::Attempt;
 
 use crate::{Error, Kind};

@@ -59,7 +59,7 @@ impl CredentialVerifier {
             }
             #[cfg(not(all(feature = "oidc", feature = "saml-protocol")))]
             other => {
-                let why = peat_gateway_host::internal::missing_feature(other.kind().name());
+                let why = peat_gateway_host::missing_feature::missing_feature(other.kind().name());
                 Err(super::definition::invalid("kind", &why))
             }
         }

@@ -10,13 +10,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use peat_gateway_service::internal::{Denial, printable};
-use peat_gateway_state::command::{
-    ORIGIN_FROM, REJECTIONS_PER_COMMAND_MAX, RecordRejections, RejectionRecord,
-};
+use peat_gateway_service::{Denial, printable};
+use peat_gateway_state::audit_text::{AuditTarget, DeviceTarget};
+use peat_gateway_state::command::{REJECTIONS_PER_COMMAND_MAX, RecordRejections, RejectionRecord};
 use peat_gateway_state::ids::{AppId, OrgId, ScopedId};
-use peat_gateway_state::internal::{AuditTarget, DeviceTarget};
 use peat_gateway_state::record::AuditDetail;
+use peat_gateway_state::version_gates::ORIGIN_FROM;
 use peat_gateway_state::{Command, query};
 use tokio_util::sync::CancellationToken;
 

@@ -9,10 +9,11 @@ use futures_util::stream::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore as _, ObjectStoreExt as _};
 use peat_gateway_config::{BucketUrl, Environment as _, Process};
-use peat_gateway_host::internal::block_on;
+use peat_gateway_host::blocking::block_on;
 use peat_gateway_keys::AwsIdentity;
-use peat_gateway_net::internal::{aws_authorities, s3_fips_url};
-use peat_gateway_s3::internal::{self as s3, Bucket, Cause};
+use peat_gateway_net::{aws_authorities, s3_fips_url};
+use peat_gateway_s3 as s3;
+use peat_gateway_s3::{Bucket, Cause};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 

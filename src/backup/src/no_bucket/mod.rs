@@ -5,7 +5,7 @@ pub(super) mod files;
 use std::io::{self, Read};
 
 use peat_gateway_config::BucketUrl;
-use peat_gateway_host::internal::missing_feature;
+use peat_gateway_host::missing_feature::missing_feature;
 use peat_gateway_keys::Keyring;
 
 use super::BackupFile;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use automerge::sync::Message;
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use peat_gateway_mesh::batch::{BATCH_TTL, SyncBatch};
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::{Acceptor, MeshEndpoint, PeerAddress};

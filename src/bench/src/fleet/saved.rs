@@ -7,7 +7,7 @@
 use std::iter::repeat_n;
 
 use automerge::{ActorId, ChangeHash};
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 
 use super::fields::{FIELDS, value};
 

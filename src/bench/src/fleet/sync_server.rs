@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use automerge::sync::Message;
 use minicbor::{Decoder, Encoder};
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use tokio::task::JoinSet;
 
 use super::device::{Behavior, Device, SyncStyle};

@@ -11,17 +11,17 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use peat_gateway_cluster::Changes;
-use peat_gateway_host::internal::spawn_blocking;
+use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_keys::KeyError;
 use peat_gateway_state::command::{
-    CoverageUpdate, CursorAdvance, DeadLetterReport, ENVELOPE_BYTES_MAX, REPAIR_FROM, SinkUpdate,
+    CoverageUpdate, CursorAdvance, DeadLetterReport, ENVELOPE_BYTES_MAX, SinkUpdate,
 };
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, OrgId, SinkId};
-use peat_gateway_state::internal::{Uptime, clock_gaps, cursor_lag};
-use peat_gateway_state::query::{self, JournaledEvent};
+use peat_gateway_state::query::{self, JournaledEvent, clock_gaps, cursor_lag};
 use peat_gateway_state::record::{
-    Coverage, Cursor, DeadLetter, Decoding, JournalEvent, Relocation, Sink, SinkHistory,
+    Coverage, Cursor, DeadLetter, Decoding, JournalEvent, Relocation, Sink, SinkHistory, Uptime,
 };
+use peat_gateway_state::version_gates::REPAIR_FROM;
 use peat_gateway_state::{ReadError, Reader, Rejection};
 use thiserror::Error;
 use tokio::sync::watch;
@@ -167,7 +167,7 @@ pub(crate) trait Journal: Send + Sync + 'static {
     fn retention_ms(&self) -> Result<u64, ReadError>;
 
     /// Returns the budget that undelivered events are charged to, if there is one.
-    fn memory(&self) -> Option<&dyn peat_gateway_host::internal::DeliveryMemory> {
+    fn memory(&self) -> Option<&dyn peat_gateway_host::delivery_memory::DeliveryMemory> {
         None
     }
 

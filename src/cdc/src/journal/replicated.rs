@@ -1,23 +1,23 @@
 //! Implements [`Journal`] with this node's state and the leader's proposals.
 
 use peat_gateway_cluster::{Changes, Handle, ProposeError};
-use peat_gateway_crypto::internal::sha256;
-use peat_gateway_host::internal::DeliveryMemory;
+use peat_gateway_crypto::sha256;
+use peat_gateway_host::delivery_memory::DeliveryMemory;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
-    COVERAGE_FROM, CommitCursors, ConfirmStop, CoverageUpdate, CursorAdvance, DELIVERY_FROM,
-    DeadLetterReport, Extension, IDENTITY_FROM, PART_BYTES_MAX, ReportCoverage, ReportSink,
-    SettleDeadLetters, SinkUpdate, StagePart, StagedDeadLetter, TrimJournal,
+    CommitCursors, ConfirmStop, CoverageUpdate, CursorAdvance, DeadLetterReport, Extension,
+    PART_BYTES_MAX, ReportCoverage, ReportSink, SettleDeadLetters, SinkUpdate, StagePart,
+    StagedDeadLetter, TrimJournal,
 };
 use peat_gateway_state::ids::{AppId, Epoch, Hash32, OrgId, SinkId};
-use peat_gateway_state::keys;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
     Coverage, Cursor, DeadLetter, JournalEvent, JournalRow, Relocation, Sink, SinkHistory,
 };
-use peat_gateway_state::{Command, Outcome, ReadError, Reader, RejectionKind, codec};
+use peat_gateway_state::version_gates::{COVERAGE_FROM, DELIVERY_FROM, IDENTITY_FROM};
+use peat_gateway_state::{Command, Outcome, ReadError, Reader, RejectionKind, codec, keys};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -22,7 +22,7 @@ pub mod similar;
 mod tests;
 mod tree;
 
-use peat_gateway_crypto::internal::{mac, random};
+use peat_gateway_crypto::{mac, random};
 use peat_gateway_state::record::Redaction;
 use zeroize::Zeroizing;
 

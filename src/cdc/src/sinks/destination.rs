@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use peat_gateway_host::internal::redact_urls;
+use peat_gateway_host::redaction::redact_urls;
 use peat_gateway_state::command::RepairFrom;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
-use peat_gateway_state::internal::with_response;
-use peat_gateway_state::record::{JournalEvent, ResponseHeader};
+use peat_gateway_state::record::{JournalEvent, ResponseHeader, with_response};
 use thiserror::Error;
 use tokio::sync::mpsc;
 

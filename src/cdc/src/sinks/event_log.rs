@@ -1,7 +1,7 @@
 //! Functions for destinations that keep a log of events, and that drop duplicates by event ID.
 
 use bytes::Bytes;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
 use peat_gateway_state::record::EventKind;
 use serde::Deserialize;

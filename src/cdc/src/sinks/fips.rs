@@ -3,7 +3,7 @@
 //! Each is checked when it is saved, and again when the sink is opened, because the standard build may have saved it.
 //! Such a sink then fails with the same message, and its events wait in the journal.
 
-use peat_gateway_crypto::internal::mode::IS_FIPS;
+use peat_gateway_crypto::mode::IS_FIPS;
 
 use super::Invalid;
 use super::credentials::SinkCredentials;

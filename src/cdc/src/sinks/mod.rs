@@ -154,7 +154,7 @@ impl SinkType {
     /// The settings or credentials are invalid, or this build lacks the sink type's feature.
     pub fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         // Some client libraries use the process-wide crypto provider. It may already be installed.
-        peat_gateway_crypto::internal::tls::install_provider();
+        peat_gateway_crypto::tls::install_provider();
         let destination = self.client().map_err(missing_feature)?.open(context)?;
         Ok(masking::masked(destination, context.credentials.clone()))
     }
@@ -176,6 +176,6 @@ impl SinkType {
 }
 
 fn missing_feature(feature: &str) -> Invalid {
-    let why = peat_gateway_host::internal::missing_feature(feature);
+    let why = peat_gateway_host::missing_feature::missing_feature(feature);
     Invalid::new("", format!("this type of sink {why}"))
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use peat_gateway_api_types::SinkRoute;
 use peat_gateway_config::{Environment, Process, Secret};
 use peat_gateway_net::guard::{Fallback, Guard};
-use peat_gateway_net::internal::proxy_for;
+use peat_gateway_net::proxy_for;
 use reqwest::{Client, ClientBuilder, Proxy, Url};
 use tokio::time::Instant;
 

@@ -6,13 +6,15 @@ use futures_util::future::join_all;
 use peat_gateway_api_types::SinkRoute;
 use peat_gateway_config::{Environment, Process, Secret};
 use peat_gateway_net::guard::{Guard, ResolveError};
-use peat_gateway_net::internal::proxy_for;
+use peat_gateway_net::proxy_for;
 use peat_gateway_state::ids::OrgId;
 use reqwest::Url;
 use tokio::net::TcpStream;
 
-use super::{Invalid, Kind, NodeSettings, Server, Settings, SinkType};
-use super::{file, kafka, missing_feature, server_url};
+use super::{
+    Invalid, Kind, NodeSettings, Server, Settings, SinkType, file, kafka, missing_feature,
+    server_url,
+};
 
 /// Maximum number of a sink's servers that are tried.
 const SERVERS_MAX: usize = 4;

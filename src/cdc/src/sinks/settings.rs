@@ -4,16 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use peat_gateway_api_types::{Partitioning, SaslMechanism, SinkOptions, SinkRoute};
-use peat_gateway_crypto::internal::tls;
-use peat_gateway_state::command::COVERAGE_FROM;
-use peat_gateway_state::internal::{DELETION_REASONS_FROM, SINK_ROUTES_FROM, proxied_sinks_from};
+use peat_gateway_crypto::tls;
+use peat_gateway_state::query::proxied_sinks_from;
 use peat_gateway_state::record::{Payload, Sink, SinkKind};
+use peat_gateway_state::version_gates::{COVERAGE_FROM, DELETION_REASONS_FROM, SINK_ROUTES_FROM};
 use peat_gateway_state::{ReadError, Reader};
 use serde_json::json;
 
 use super::credentials::SinkCredentials;
-use super::{Destination, Invalid, Kind, NodeSettings, OpenContext, Server, SinkType};
-use super::{file, kafka, masking, missing_feature, nats, postgres, redis, server_url};
+use super::{
+    Destination, Invalid, Kind, NodeSettings, OpenContext, Server, SinkType, file, kafka, masking,
+    missing_feature, nats, postgres, redis, server_url,
+};
 
 /// Everything that describes a sink's destination, apart from its credentials.
 #[derive(Clone, Debug)]
@@ -233,9 +235,6 @@ impl Settings {
     ///
     /// # Errors
     /// The state can't be read.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn keep_route(&mut self, view: &dyn Reader, sink: &Sink) -> Result<(), ReadError> {
         if sink.created_at < proxied_sinks_from(view)? {
             self.options.route.get_or_insert(SinkRoute::Direct);

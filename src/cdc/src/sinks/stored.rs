@@ -1,8 +1,8 @@
 //! The representation of a sink's settings in the replicated state.
 
 use peat_gateway_api_types::SinkOptions;
-use peat_gateway_state::command::FIRST_VERSION;
 use peat_gateway_state::record::SinkKind;
+use peat_gateway_state::version_gates::FIRST_VERSION;
 use serde_json::{Value, json};
 
 use super::{Invalid, SinkType};

@@ -1,7 +1,7 @@
 //! Tests of sink settings validation. They don't need a server.
 
-use peat_gateway_state::command::DELIVERY_FROM;
 use peat_gateway_state::record::SinkKind;
+use peat_gateway_state::version_gates::DELIVERY_FROM;
 use serde_json::{Value, json};
 
 use super::{Invalid, NodeSettings, SinkType};

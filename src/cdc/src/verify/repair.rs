@@ -4,11 +4,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
-use peat_gateway_state::internal::erased_document;
-use peat_gateway_state::query::{self, JournaledEvent};
+use peat_gateway_state::query::{self, JournaledEvent, erased_document};
 use peat_gateway_state::record::{DeletionReason, EventKind, JournalEvent, Provenance, event_id};
 use peat_gateway_state::{ReadError, Reader};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_state::ids::AppId;
 use peat_gateway_state::record::{Document, EventKind};
 use tokio::sync::mpsc;

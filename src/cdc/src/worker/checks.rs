@@ -7,9 +7,9 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::{COVERAGE_FROM, CoverageUpdate, SinkUpdate};
-use peat_gateway_state::internal::DELIVERY_PERIODS_FROM;
+use peat_gateway_state::command::{CoverageUpdate, SinkUpdate};
 use peat_gateway_state::record::PendingRepair;
+use peat_gateway_state::version_gates::{COVERAGE_FROM, DELIVERY_PERIODS_FROM};
 use tokio::time::Instant;
 
 use super::Worker;

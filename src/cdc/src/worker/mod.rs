@@ -30,7 +30,7 @@ use peat_gateway_cluster::Changes;
 #[cfg(feature = "mutants")]
 use peat_gateway_cluster::bugs::{Bug, is_injected};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::Charged;
+use peat_gateway_host::delivery_memory::Charged;
 use peat_gateway_state::record::{Cursor, DeadLetter, Sink};
 use peat_gateway_trace::{self as trace, TraceContext};
 use tokio::sync::{mpsc, watch};

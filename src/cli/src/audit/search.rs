@@ -6,7 +6,7 @@ use peat_gateway_api_types::audit::entry::{AuditEntryView, summary};
 use peat_gateway_api_types::audit::export::ExportFormat;
 use peat_gateway_api_types::query::{AuditFormatQuery, AuditLimitQuery, AuditSearchQuery};
 use peat_gateway_client::{Request, requests};
-use peat_gateway_state::internal::OPERATION_DETAIL;
+use peat_gateway_state::description::OPERATION_DETAIL;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 

@@ -1,13 +1,12 @@
 //! References to secrets. A configuration file never holds a value, and no error quotes one.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 use peat_gateway_api_types::Credentials;
 use peat_gateway_config::{Environment as _, PathError, Process, read_path};
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_host::saved_text::trim;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};

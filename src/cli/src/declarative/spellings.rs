@@ -2,7 +2,7 @@
 //!
 //! The rules depend only on the names of fields and variants, so they also cover those that the API gains later.
 
-use peat_gateway_config::internal::duration;
+use peat_gateway_config::duration;
 use serde_json::{Value, json};
 
 use crate::amount;

@@ -3,11 +3,10 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use peat_gateway_api_types::internal::REMOVE_CLIENT_SECRET;
 use peat_gateway_api_types::{
     self as api, ActApprovalBody, ApprovalAct, BindingBody, Credentials, FormationSpec,
-    NewOrganization, OrganizationPatch, ProviderBody, SeekBody, SeekPosition, SinkSpec, Spec as _,
-    SpecUsage, Start, Status, TwoPersonRule,
+    NewOrganization, OrganizationPatch, ProviderBody, REMOVE_CLIENT_SECRET, SeekBody, SeekPosition,
+    SinkSpec, Spec as _, SpecUsage, Start, Status, TwoPersonRule,
 };
 use peat_gateway_client::requests::{self, specs};
 use peat_gateway_client::{Client, Error, Request};

@@ -10,8 +10,9 @@ use clap::ValueEnum as _;
 use clap::builder::TypedValueParser as _;
 use peat_gateway_api_types::Rights;
 use peat_gateway_api_types::invisible_chars::is_invisible;
-use peat_gateway_config::internal::duration::{self, Unit};
-use peat_gateway_crypto::internal::ed25519;
+use peat_gateway_config::duration;
+use peat_gateway_config::duration::Unit;
+use peat_gateway_crypto::ed25519;
 use peat_gateway_state::record::TOKEN_LABEL_BYTES_MAX;
 
 use super::table::{self, ColumnNames, Row};

@@ -1,6 +1,6 @@
 //! A CA that issues the nodes' certificates: a generated one, or the operator's.
 
-use peat_gateway_crypto::internal::tls;
+use peat_gateway_crypto::tls;
 use peat_gateway_host::pem;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,

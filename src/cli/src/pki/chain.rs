@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use peat_gateway_crypto::internal::tls;
+use peat_gateway_crypto::tls;
 use peat_gateway_host::pem;
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::client::{WebPkiServerVerifier, verify_server_name};

@@ -10,7 +10,7 @@ pub(crate) mod chain;
 mod der;
 
 pub use ca::Ca;
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use peat_gateway_host::pem::ParseError;
 use thiserror::Error;
 

@@ -19,7 +19,7 @@ mod report;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use peat_gateway_config::internal::duration::seconds_within;
+use peat_gateway_config::duration::seconds_within;
 use peat_gateway_config::path_argument;
 use peat_gateway_host::saved_text::{decode, trim};
 use zeroize::Zeroizing;

@@ -16,7 +16,7 @@ use clap::{Args, Subcommand};
 use peat_gateway_api_types::{CredentialNames, SeekBody, SeekPosition, SinkSpec, SinkView, Start};
 use peat_gateway_client::requests::{self, specs};
 use peat_gateway_config::Process;
-use peat_gateway_config::internal::duration::seconds_within;
+use peat_gateway_config::duration::seconds_within;
 use serde_json::Value;
 
 use super::confirm::Warnings;

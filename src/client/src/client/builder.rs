@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peat_gateway_crypto::internal::tls;
+use peat_gateway_crypto::tls;
 use reqwest::Url;
 use zeroize::Zeroizing;
 

@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::audit::chain_name;
-use peat_gateway_state::command::{AccessRecord, IDENTITY_FROM, RecordAccesses};
+use peat_gateway_state::command::{AccessRecord, RecordAccesses};
+use peat_gateway_state::description::{AuditName, OPERATION_DETAIL};
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::internal::{AuditName, OPERATION_DETAIL};
 use peat_gateway_state::record::{AuditAction, AuditDetail, PersonId};
+use peat_gateway_state::version_gates::IDENTITY_FROM;
 use peat_gateway_state::{Actor, Command, Reader, codec, query};
 use tokio_util::sync::CancellationToken;
 

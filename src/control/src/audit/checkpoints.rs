@@ -7,13 +7,14 @@
 use std::time::Duration;
 
 use peat_gateway_api_types::audit::entry::AuditEntryView;
-use peat_gateway_crypto::internal::{ed25519, random};
+use peat_gateway_crypto::{ed25519, random};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::chain_name;
-use peat_gateway_state::command::{IDENTITY_FROM, SignAudit};
+use peat_gateway_state::command::SignAudit;
 use peat_gateway_state::ids::{OrgId, PublicKey};
 use peat_gateway_state::record::{AuditAction, AuditEntry, AuditMark, Checkpoint, SealedSecret};
+use peat_gateway_state::version_gates::IDENTITY_FROM;
 use peat_gateway_state::{Command, Envelope, Reader, keys, query};
 use zeroize::Zeroizing;
 

@@ -8,9 +8,6 @@ use peat_gateway_state::command::{Extension, TrimAudit};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 
-/// The name by which existing log filters select this module.
-const LOG_TARGET: &str = "peat_gateway_control::cleanup";
-
 /// Time between two searches for work.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Each trim adds an entry, so a chain is trimmed only this many times within its maximum age.
@@ -33,7 +30,7 @@ pub async fn run(work: LeaderWork) {
             Ok(true) => started.elapsed(),
             Ok(false) => INTERVAL,
             Err(error) => {
-                tracing::warn!(target: LOG_TARGET, %error, "failed to trim the audit log; retrying");
+                tracing::warn!(%error, "failed to trim the audit log; retrying");
                 INTERVAL * 5
             }
         };

@@ -1,7 +1,8 @@
 //! Decides which audit entries a search matches.
 
-use peat_gateway_state::internal::{
-    AuditName, AuditTarget, DEVICE_NAME_DETAIL, RESOURCE_NAME_DETAIL, device_names, resource_name,
+use peat_gateway_state::audit_text::AuditTarget;
+use peat_gateway_state::description::{
+    AuditName, DEVICE_NAME_DETAIL, RESOURCE_NAME_DETAIL, device_names, resource_name,
 };
 use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
 use peat_gateway_state::{ReadError, Reader};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use peat_gateway_api_types::audit::entry::AuditEntryView;
-use peat_gateway_cdc::internal::retry_delay;
+use peat_gateway_cdc::retry_delay;
 use peat_gateway_cdc::sinks::{
     AUDIT_KIND, Delivery, Destination, NodeSettings, OpenContext, SinkType,
 };

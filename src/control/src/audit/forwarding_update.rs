@@ -19,9 +19,6 @@ impl AuditForwarding {
     ///
     /// # Errors
     /// `key_provider_unavailable`, because the names are encrypted along with the values.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn credential_names(
         &self,
         call: &Call,
@@ -38,9 +35,6 @@ impl AuditForwarding {
     /// # Errors
     /// `not_found` if the chain isn't forwarded; `invalid_credentials` if a new destination would lose them unasked;
     /// `credentials_required` if it would receive kept ones.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn update(
         &self,
         call: &Call,

@@ -5,8 +5,8 @@
 pub mod accesses;
 pub mod admission;
 pub(crate) mod checkpoints;
-pub(crate) mod cleanup;
-pub(crate) mod filter;
+pub mod cleanup;
+pub mod filter;
 pub mod forwarder;
 pub mod forwarding;
 mod forwarding_update;

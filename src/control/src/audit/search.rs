@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use peat_gateway_state::audit::chain_target;
+use peat_gateway_state::audit_text::DeviceTarget;
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::internal::DeviceTarget;
 use peat_gateway_state::record::{AuditAction, AuditEntry};
 use peat_gateway_state::{ReadError, Reader, query};
 

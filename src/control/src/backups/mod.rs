@@ -1,5 +1,5 @@
 //! Takes snapshots of the state, and returns a restored cluster to service.
 
-pub(crate) mod recovery_log;
+pub mod recovery_log;
 pub mod restored;
 pub mod snapshot;

@@ -10,9 +10,6 @@ use crate::cluster::SnapshotSource;
 use crate::rejections::RejectionLog;
 use crate::{Call, Cluster, Error, READ_TIMEOUT, Reply};
 
-/// The name by which existing log filters select this module.
-const LOG_TARGET: &str = "peat_gateway_control::snapshot";
-
 /// The target that the audit log records for a snapshot.
 const TARGET: &str = "GET /cluster/snapshot";
 /// The result that the audit log records instead of a rejection code.
@@ -51,7 +48,6 @@ impl Snapshots {
         let source = self.cluster.snapshot_for(version_max, call.consistency, READ_TIMEOUT).await?;
         // A snapshot exposes the whole state, so the read is always logged.
         tracing::info!(
-            target: LOG_TARGET,
             principal = call.caller.name(),
             source = call.source,
             request_id = call.request_id,
@@ -80,7 +76,7 @@ pub(crate) async fn audit_snapshot(rejections: &RejectionLog, call: &Call, targe
     if let Err(error) = rejections.write(&batch, vec![taken]).await {
         // Snapshots matter most when there is no quorum or the disk is full, so defer the audit entry
         // instead of failing.
-        tracing::warn!(target: LOG_TARGET, %error, "failed to audit the snapshot export; deferring the audit entry");
+        tracing::warn!(%error, "failed to audit the snapshot export; deferring the audit entry");
         rejections.counts().count(&call.source, &call.caller, target.to_owned(), DONE.to_owned());
     }
 }

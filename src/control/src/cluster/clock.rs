@@ -1,7 +1,6 @@
 //! Resolves a jump of the cluster's clock.
 
-use peat_gateway_state::command::Extension;
-use peat_gateway_state::internal::ChangeClock;
+use peat_gateway_state::command::{ChangeClock, Extension};
 
 use crate::access::{Operation, Resource, authorize};
 use crate::cluster::settings::ReplicatedSettings;
@@ -12,9 +11,6 @@ impl ReplicatedSettings {
     ///
     /// # Errors
     /// `clock_conflict`.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn change_clock(&self, call: &Call, change: ChangeClock) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::UpdateSettings, Resource::Platform)?;
         Ok(self.store.propose(call, Extension::ChangeClock(change).into()).await?.map(drop))

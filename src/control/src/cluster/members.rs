@@ -61,9 +61,6 @@ impl Members {
     ///
     /// # Errors
     /// `foreign_cluster` if this node has no evidence of one of them.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn bootstrap_ignoring(&self, call: &Call, ignored: &str) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::ChangeMembers, Resource::Platform)?;
         let ignored: Vec<_> = ignored.split(',').map(str::to_owned).collect();

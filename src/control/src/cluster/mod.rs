@@ -1,13 +1,13 @@
 //! The cluster as operators manage it: its members, settings, status and upgrades.
 
 mod clock;
-pub(crate) mod members;
+pub mod members;
 mod security;
-pub(crate) mod settings;
-pub(crate) mod status;
-pub(crate) mod stopping;
-pub(crate) mod timekeeper;
-pub(crate) mod upgrade;
-pub(crate) mod vitals;
+pub mod settings;
+pub mod status;
+pub mod stopping;
+pub mod timekeeper;
+pub mod upgrade;
+pub mod vitals;
 
-pub use peat_gateway_service::internal::cluster::*;
+pub use peat_gateway_service::cluster::*;

@@ -1,16 +1,12 @@
 //! Reads and changes the [`SecuritySettings`], and checks the acceptance of the sign-in notice.
 
-use peat_gateway_api_types::internal::{Strict, check_ranges};
 use peat_gateway_api_types::invisible_chars::has_invisible;
 use peat_gateway_api_types::query::NoticeQuery;
-use peat_gateway_api_types::{Banner, SecuritySettings, SignInNotice};
-use peat_gateway_cluster::NodeStatus;
-use peat_gateway_cluster::internal::is_fips_build;
-use peat_gateway_state::command::Extension;
-use peat_gateway_state::internal::{
-    ChangeSecuritySettings, notice_id, requires_fips, security_settings,
-};
+use peat_gateway_api_types::{Banner, SecuritySettings, SignInNotice, Strict, check_ranges};
+use peat_gateway_cluster::{NodeStatus, is_fips_build};
+use peat_gateway_state::command::{ChangeSecuritySettings, Extension};
 use peat_gateway_state::outcome::code;
+use peat_gateway_state::query::{notice_id, requires_fips, security_settings};
 use serde::Deserialize as _;
 use serde_json::{Map, Value};
 
@@ -24,8 +20,6 @@ const NOTICE_CHARACTERS_MAX: usize = 4000;
 /// Maximum length of the banner's text. A longer one is rejected.
 const BANNER_CHARACTERS_MAX: usize = 120;
 
-/// Internal: not part of the API.
-#[doc(hidden)]
 impl ReplicatedSettings {
     /// Returns the security settings.
     ///

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_leader::LeaderWork;
-use peat_gateway_state::command::CommitCursors;
-use peat_gateway_state::internal::{ClockJump, next_expiry};
+use peat_gateway_state::command::{ClockJump, CommitCursors};
+use peat_gateway_state::query::next_expiry;
 use peat_gateway_state::{Command, ReadError, Reader, query};
 
 /// Maximum time without an entry, in ms. It is short enough not to be recorded as a gap of the clock.

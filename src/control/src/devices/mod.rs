@@ -7,16 +7,16 @@
 //!
 //! Only the leader decides a state, so all nodes agree, and a new leader starts from what the old one reported.
 
-pub(crate) mod disconnections;
-pub(crate) mod links;
+pub mod disconnections;
+pub mod links;
 pub(crate) mod monitor;
 pub(crate) mod names;
 pub(crate) mod passing;
-pub(crate) mod presence;
-pub(crate) mod reason;
+pub mod presence;
+pub mod reason;
 pub(crate) mod relays;
 pub mod roster;
-pub(crate) mod rosters;
+pub mod rosters;
 mod states;
 mod view;
 
@@ -25,9 +25,10 @@ use std::sync::Arc;
 use peat_gateway_api_types::{
     DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate, RelayView,
 };
-use peat_gateway_state::command::{ChangePresence, Extension, PRESENCE_FROM, PresenceChange};
+use peat_gateway_state::command::{ChangePresence, Extension, PresenceChange};
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::outcome::code;
+use peat_gateway_state::version_gates::PRESENCE_FROM;
 use peat_gateway_state::{Reader, query};
 
 use self::roster::Roster;
@@ -59,9 +60,6 @@ impl Devices {
     ///
     /// # Errors
     /// The state can't be read.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn active_rosters(&self) -> Result<ActiveRosters, Error> {
         self.rosters.active().await
     }

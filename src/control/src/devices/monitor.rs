@@ -7,18 +7,16 @@ use peat_gateway_api_types::SinkOptions;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::{Activation, Periodic};
 use peat_gateway_leader::LeaderWork;
-use peat_gateway_state::command::{
-    Extension, PEERS_PER_COMMAND_MAX, PRESENCE_FROM, ReportPresence, Transition,
-};
+use peat_gateway_state::command::{Extension, PEERS_PER_COMMAND_MAX, ReportPresence, Transition};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::PresenceState;
+use peat_gateway_state::version_gates::PRESENCE_FROM;
 use peat_gateway_state::{ReadError, Reader, query};
 use serde_json::json;
 
-use super::Devices;
-use super::relays;
 use super::roster::{Evidence, Roster};
 use super::rosters::ActiveRosters;
+use super::{Devices, relays};
 
 /// Interval between two looks at all devices.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use peat_gateway_host::internal::spawn_blocking;
+use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_keys::Keyring;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_mesh::identity::endpoint_id;

@@ -4,7 +4,7 @@
 //! and redialing both follow this rule.
 
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
-use peat_gateway_state::internal::device_keys;
+use peat_gateway_state::query::device_keys;
 use peat_gateway_state::record::{Formation, Peer};
 use peat_gateway_state::{ReadError, Reader, query};
 

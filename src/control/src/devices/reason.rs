@@ -94,9 +94,6 @@ impl fmt::Display for Reason {
 
 impl Roster {
     /// Returns why a device is in its state. A silent device always has a reason.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn reason(&self, device: &Device) -> Option<Reason> {
         match self.state(device) {
             PresenceState::Silent => Some(self.reason_for_silence(device)),

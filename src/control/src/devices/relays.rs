@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use peat_gateway_api_types::RelayView;
 use peat_gateway_state::ids::PublicKey;
-use peat_gateway_state::internal::current_key;
+use peat_gateway_state::query::current_key;
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::roster::{Arrival, Device, Evidence, Roster};

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_state::ids::{DocumentKey, MeshNodeId, PublicKey};
-use peat_gateway_state::internal::{
-    FormerKeys, KeyChange, all_former_keys, current_key, former_keys, presence_after_removal,
+use peat_gateway_state::query::{
+    all_former_keys, current_key, former_keys, presence_after_removal,
 };
 use peat_gateway_state::record::{
-    DevicePresence, Document, Formation, FormationStatus, LinkReport, MeshAccess, Peer,
-    PresenceSettings, PresenceState,
+    DevicePresence, Document, Formation, FormationStatus, FormerKeys, KeyChange, LinkReport,
+    MeshAccess, Peer, PresenceSettings, PresenceState,
 };
 use peat_gateway_state::{ReadError, Reader, query};
 
@@ -173,9 +173,6 @@ impl Device {
     }
 
     /// Whether a device has a connection, which a silent one can have too.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn is_connected(&self) -> bool {
         self.connected_since.is_some()
     }
@@ -335,9 +332,6 @@ impl Roster {
     ///
     /// # Errors
     /// The state can't be read.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn link_report(
         &self,
         reader: &dyn Reader,

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
-use peat_gateway_state::internal::DEVICE_NAMES_FROM;
 use peat_gateway_state::record::Formation;
+use peat_gateway_state::version_gates::DEVICE_NAMES_FROM;
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::names::{NameCache, NamesByMesh};

@@ -4,10 +4,9 @@ use peat_gateway_api_types::DocumentStatus;
 use peat_gateway_documents::query::{ContentCache, Source};
 use peat_gateway_state::command::ChangeDocument;
 use peat_gateway_state::ids::DocumentKey;
-use peat_gateway_state::internal::{
-    ERASURE_RECORDS_FROM, ErasureTerms, erased_document, is_held, restore_state,
-};
-use peat_gateway_state::record::{DocumentAction, JournalRow, RELEARNING_MS};
+use peat_gateway_state::query::{erased_document, is_held, restore_state};
+use peat_gateway_state::record::{DocumentAction, ErasureTerms, JournalRow, RELEARNING_MS};
+use peat_gateway_state::version_gates::ERASURE_RECORDS_FROM;
 use peat_gateway_state::{Reader, Space, keys, query};
 
 use super::Documents;
@@ -22,9 +21,6 @@ impl Service {
     ///
     /// # Errors
     /// As [`Documents::erase`].
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn erase_document(
         &self,
         call: &Call,

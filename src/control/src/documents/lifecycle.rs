@@ -1,10 +1,10 @@
 //! Collection policies, erasure, the resolution of divergences, and the counts of documents. (ADR 0062)
 
 use peat_gateway_api_types::{DocumentStatus, DocumentTotalsView, PoliciesBody, PoliciesView};
-use peat_gateway_cdc::internal::Erased;
+use peat_gateway_cdc::Erased;
 use peat_gateway_state::command::{ChangeDocument, Extension, SetPolicies};
 use peat_gateway_state::ids::{DocumentKey, Hash32};
-use peat_gateway_state::internal::erased_document;
+use peat_gateway_state::query::erased_document;
 use peat_gateway_state::record::{DeletionReason, DocumentAction, Formation};
 use peat_gateway_state::{ReadError, Reader, query};
 

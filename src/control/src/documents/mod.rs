@@ -1,11 +1,11 @@
 //! Authorizes and audits reads of documents, and manages how they end.
 
-pub(crate) mod completeness;
+pub mod completeness;
 mod decoding;
 mod erasure;
 pub mod expiry;
 pub mod history;
-pub(crate) mod history_retention;
+pub mod history_retention;
 pub mod lifecycle;
 pub mod listing;
 mod open_listings;
@@ -13,10 +13,11 @@ pub mod queries;
 mod query_thread;
 mod turns;
 mod units;
-pub(crate) mod version_fields;
+pub mod version_fields;
 mod version_list;
 
 pub use peat_gateway_api_types::DocumentView;
+pub use peat_gateway_documents::query::devices_csv;
 use peat_gateway_documents::{self as documents, LoadedDocument};
 pub use peat_gateway_documents::{Form, ReadOptions};
 use peat_gateway_keys::Keyring;

@@ -243,9 +243,6 @@ impl QueryExport {
     }
 
     /// Adds the classification banner's text, if the format has a place for it. Call this before the first part.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn mark(&mut self, banner: String) {
         if let Some((_, export)) = &mut self.progress {
             export.mark(banner);
@@ -253,9 +250,6 @@ impl QueryExport {
     }
 
     /// Returns why the export may not be what was meant.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }

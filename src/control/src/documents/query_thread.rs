@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use peat_gateway_documents::query::Source;
 use peat_gateway_state::ids::{DocumentKey, OrgId};
-use peat_gateway_state::internal::erased_after;
+use peat_gateway_state::query::erased_after;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::open_listings::Listings;

@@ -11,8 +11,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use peat_gateway_documents::internal::{Turn, YieldPoint};
-use peat_gateway_documents::query::ContentCache;
+use peat_gateway_documents::query::{ContentCache, Turn, YieldPoint};
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 

@@ -3,8 +3,7 @@
 use std::time::Instant;
 
 use peat_gateway_api_types::DevicePresenceView;
-use peat_gateway_documents::internal::UnitScan;
-use peat_gateway_documents::query::Source;
+use peat_gateway_documents::query::{Source, UnitScan};
 
 use super::Documents;
 use super::queries::SCAN_TIME_MAX;
@@ -16,9 +15,6 @@ impl Documents {
     ///
     /// # Errors
     /// `not_found`, `query_too_slow`, `overloaded`.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn add_units(
         &self,
         call: &Call,

@@ -2,7 +2,8 @@
 
 use std::cmp::Ordering;
 
-use peat_gateway_api_types::internal::times::{self, NANOS_PER_SECOND};
+use peat_gateway_api_types::times;
+use peat_gateway_api_types::times::NANOS_PER_SECOND;
 use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;

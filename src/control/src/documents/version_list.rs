@@ -1,8 +1,7 @@
 //! Lists and exports the versions of a document. (ADR 0069)
 
 use peat_gateway_api_types::query::VersionsQuery;
-use peat_gateway_documents::internal::versions_file;
-use peat_gateway_documents::query::{Fields, Format, Source};
+use peat_gateway_documents::query::{Fields, Format, Source, versions_file};
 use peat_gateway_state::ids::DocumentKey;
 
 use super::Documents;
@@ -60,9 +59,6 @@ impl Documents {
     ///
     /// # Errors
     /// As for [`Documents::versions`]; `invalid_query` also if there are too many.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn export_versions(
         &self,
         call: &Call,

@@ -2,11 +2,11 @@
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_identity::PollResult;
-use peat_gateway_service::internal::expiry_time;
+use peat_gateway_service::expiry_time;
 use peat_gateway_state::apply::Overlay;
+use peat_gateway_state::audit_text::TokenPrincipal;
 use peat_gateway_state::command::{Entitlement, IssueCertificate, RequestEnrollment};
 use peat_gateway_state::ids::{MeshNodeId, PublicKey, ScopedId};
-use peat_gateway_state::internal::TokenPrincipal;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{
     AdmissionBasis, Certificate, EnrollmentPolicy, EnrollmentRequest, EnrollmentToken, Formation,

@@ -7,7 +7,7 @@
 //! ```
 
 pub use peat_gateway_api_types::statements::attestation_statement;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_identity::oidc::Token;
 use peat_gateway_identity::{DeviceCode, PollResult, certificate};
 use peat_gateway_state::command::Entitlement;

@@ -1,8 +1,8 @@
 //! Signs certificates with a formation's root of trust, which stays decrypted only while signing requests for
 //! that formation are queued.
 
+use peat_gateway_host::blocking::block_on;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::block_on;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_mesh::certificate::{MeshCertificate, Permissions};
 use peat_gateway_mesh::genesis::Genesis;

@@ -2,7 +2,7 @@
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::certificate::MeshCertificate;
-use peat_gateway_service::internal::expiry_time;
+use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::{
     Entitlement, IssueCertificate, RenewCertificate, RevokeCertificate, SignedCertificate,
 };
@@ -24,7 +24,7 @@ use crate::access::{Operation, Resource, authorize};
 use crate::requests::unit_checks::check_validity;
 use crate::store::Store;
 use crate::{Call, Error, Kind, Page, Reply, Snapshot, unexpected};
-use peat_gateway_state::internal::SAFE_DEFAULTS_FROM;
+use peat_gateway_state::version_gates::SAFE_DEFAULTS_FROM;
 
 /// The node ID in the authority's own certificate.
 const ROOT_NAME: &str = "authority-0";

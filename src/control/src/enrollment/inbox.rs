@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::FormationInbox;
 pub use peat_gateway_api_types::{InboxCounts, RequestState};
-use peat_gateway_service::internal::expiry_time;
+use peat_gateway_service::expiry_time;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::record::{EnrollmentPolicy, EnrollmentRequest, Formation};
 use peat_gateway_state::{Reader, query};

@@ -2,11 +2,12 @@
 //! becomes a pending enrollment, whatever the formation's policy.
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_service::internal::expiry_time;
-use peat_gateway_state::command::{RECOVERY_FROM, RequestEnrollment};
+use peat_gateway_service::expiry_time;
+use peat_gateway_state::command::RequestEnrollment;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::EnrollmentRequest;
+use peat_gateway_state::version_gates::RECOVERY_FROM;
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, query};
 
 use super::admission::{OPEN_TIER, dry_run};

@@ -1,7 +1,7 @@
 //! Gives devices the credentials of a rotated formation, and keeps them from a device that was lost.
 
-use peat_gateway_state::internal::awaits_confirmation;
 use peat_gateway_state::query;
+use peat_gateway_state::query::awaits_confirmation;
 use peat_gateway_state::record::Certificate;
 
 use super::authority::EncryptedGenesis;

@@ -1,6 +1,6 @@
 //! Enrollment tokens: `peat_<token id>_<secret>`. The secret is shown once, and only its hash is stored.
 
-use peat_gateway_crypto::internal::{constant_time, random, sha256};
+use peat_gateway_crypto::{constant_time, random, sha256};
 use peat_gateway_state::command::{CreateToken, DeleteToken, RevokeToken};
 use peat_gateway_state::ids::{Hash32, TokenId};
 use peat_gateway_state::outcome::code;

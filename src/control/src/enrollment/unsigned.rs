@@ -4,7 +4,7 @@
 //! key that has a certificate, and the response never has the formation secret.
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_service::internal::expiry_time;
+use peat_gateway_service::expiry_time;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::EnrollmentPolicy;

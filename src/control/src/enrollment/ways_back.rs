@@ -1,7 +1,7 @@
 //! Finds what still admits a revoked device. A revocation ends a key, and the device can make another.
 
-use peat_gateway_state::internal::SAFE_DEFAULTS_FROM;
 use peat_gateway_state::record::{AdmissionBasis, Certificate, EnrollmentPolicy, MeshAccess};
+use peat_gateway_state::version_gates::SAFE_DEFAULTS_FROM;
 use peat_gateway_state::{ReadError, Reader, query};
 
 use crate::store::Store;

@@ -3,8 +3,8 @@
 use peat_gateway_api_types::{ConfirmationBody, RotationView};
 use peat_gateway_state::command::TrustChange;
 use peat_gateway_state::ids::MeshNodeId;
-use peat_gateway_state::internal::unconfirmed_certificates;
 use peat_gateway_state::query;
+use peat_gateway_state::query::unconfirmed_certificates;
 
 use super::Formations;
 use crate::access::{Operation, Resource, authorize};
@@ -19,9 +19,6 @@ impl Formations {
     ///
     /// # Errors
     /// `not_found`, `invalid_body`, `version_not_enabled`.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn confirm_devices(
         &self,
         call: &Call,

@@ -3,14 +3,15 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use peat_gateway_api_types::{Access, FormationSpec, SecretText, SpecUsage};
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use peat_gateway_keys::SecretKind;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_mesh::policy::Policy;
-use peat_gateway_state::command::{ADOPTION_FROM, CreateFormation, PEAT_NODE_FROM};
+use peat_gateway_state::command::CreateFormation;
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{EnrollmentPolicy, EnrollmentSettings, Formation, SealedSecret};
+use peat_gateway_state::version_gates::{ADOPTION_FROM, PEAT_NODE_FROM};
 use peat_gateway_state::{Command, query};
 use zeroize::Zeroizing;
 

@@ -6,8 +6,8 @@ mod credentials;
 mod hosts;
 mod imported;
 mod joining;
-pub(crate) mod mesh_address;
-pub(crate) mod port_range;
+pub mod mesh_address;
+pub mod port_range;
 mod ports;
 pub(crate) mod rotation;
 mod rotation_status;
@@ -23,9 +23,9 @@ use peat_gateway_keys::Keyring;
 use peat_gateway_net::guard;
 use peat_gateway_state::command::{DeleteFormation, Extension, SendDeletions, UpdateFormation};
 use peat_gateway_state::ids::{AppId, PublicKey};
-use peat_gateway_state::internal::SAFE_DEFAULTS_FROM;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{EnrollmentSettings, Formation, FormationStatus, MeshAccess};
+use peat_gateway_state::version_gates::SAFE_DEFAULTS_FROM;
 use peat_gateway_state::{Command, Outcome, ReadError, Reader, query};
 
 pub use self::credentials::{MeshCredentials, SharedKey};
@@ -86,9 +86,6 @@ impl Formations {
     ///
     /// # Errors
     /// The state can't be read.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn is_passing_client(
         &self,
         reader: &dyn Reader,

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_api_types::{RenewalGrace, RotationBody, RotationView, SecretText};
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_keys::SecretKind;
 use peat_gateway_mesh::certificate::{Claims, MeshCertificate};

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use peat_gateway_api_types::{RotatingDevice, RotationView};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
-use peat_gateway_state::internal::{awaits_confirmation, current_key};
+use peat_gateway_state::query::{awaits_confirmation, current_key};
 use peat_gateway_state::record::{AdmissionBasis, Peer, Rotation};
 use peat_gateway_state::{Reader, query};
 

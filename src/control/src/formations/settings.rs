@@ -1,10 +1,9 @@
 //! Reads and changes a formation's [`FormationSettings`], whatever fields they have.
 
-use peat_gateway_api_types::FormationSettings;
-use peat_gateway_api_types::internal::{Strict, check_ranges};
-use peat_gateway_state::command::Extension;
-use peat_gateway_state::internal::{ChangeFormationSettings, formation_settings};
+use peat_gateway_api_types::{FormationSettings, Strict, check_ranges};
+use peat_gateway_state::command::{ChangeFormationSettings, Extension};
 use peat_gateway_state::outcome::code;
+use peat_gateway_state::query::formation_settings;
 use serde::Deserialize as _;
 use serde_json::{Map, Value};
 
@@ -18,9 +17,6 @@ impl Formations {
     ///
     /// # Errors
     /// `not_found`.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn settings(
         &self,
         call: &Call,
@@ -35,9 +31,6 @@ impl Formations {
     ///
     /// # Errors
     /// `not_found`, `invalid_body`, `invalid_settings`, `version_not_enabled`.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn update_settings(
         &self,
         call: &Call,

@@ -1,6 +1,6 @@
 //! Reports encryption key status and re-wraps secrets under another key.
 
-pub(crate) mod rewrap;
+pub mod rewrap;
 
 use std::collections::BTreeMap;
 

@@ -15,7 +15,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_cluster::ProposeError;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_keys::{Binding, KeyError, Keyring, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{Fence, REWRAP_LATE_WRITES_MS, RewrapSecrets, RewrappedRow};
@@ -24,9 +24,6 @@ use peat_gateway_state::query::{self, SealedRow};
 use peat_gateway_state::record::{ClusterSettings, KeyRewrap};
 use peat_gateway_state::{Command, Outcome, ReadError, Reader, keys};
 use tracing::{info, warn};
-
-/// The name by which existing log filters select this module.
-const LOG_TARGET: &str = "peat_gateway_control::rewrap";
 
 /// Maximum number of secrets per command.
 const STEP_SECRETS_MAX: usize = 32;
@@ -97,7 +94,7 @@ async fn follow(work: LeaderWork) {
                 Ok(false) => configuration = newest,
                 Err(StepError::LeadershipLost) => return std::future::pending().await,
                 Err(StepError::Retry(reason)) => {
-                    warn!(target: LOG_TARGET, reason, "failed to re-wrap secrets; retrying");
+                    warn!(reason, "failed to re-wrap secrets; retrying");
                     tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
@@ -247,7 +244,7 @@ async fn commit(leader: &impl Leader, step: RewrapSecrets) -> Result<(), StepErr
         Ok(Outcome::Refused(rejection)) => Err(StepError::Retry(rejection.detail)),
         Ok(_) => {
             if ended {
-                info!(target: LOG_TARGET, rewrapped = key_found, "finished a re-wrap pass over all secrets");
+                info!(rewrapped = key_found, "finished a re-wrap pass over all secrets");
             }
             Ok(())
         }

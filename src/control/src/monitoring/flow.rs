@@ -18,9 +18,6 @@ use crate::requests::scope::Scope;
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply};
 
-/// The name by which existing log filters select this module.
-const LOG_TARGET: &str = "peat_gateway_control::flow";
-
 /// Sampling interval.
 pub(crate) const STEP_MS: u64 = 5000;
 /// Number of samples retained per organization, which covers 15 minutes.
@@ -104,7 +101,7 @@ impl EventFlow {
             match self.current(0).await {
                 Ok(flows) => self.recorder.add(at, &flows),
                 Err(error) => {
-                    tracing::debug!(target: LOG_TARGET, %error, "failed to sample the event flow")
+                    tracing::debug!(%error, "failed to sample the event flow")
                 }
             }
         }
@@ -180,14 +177,14 @@ fn read_flows(reader: &dyn Reader) -> Result<Flows, Error> {
         let mut flow = Flow { head: query::journal_bounds(reader, &org)?.last, ..Flow::default() };
         for sink in sinks {
             let cursor = query::cursor(reader, &org, &sink.sink_id)?.unwrap_or_default();
-            let warnings = peat_gateway_cdc::internal::sink_warnings(reader, &sink)?;
+            let warnings = peat_gateway_cdc::sink_warnings(reader, &sink)?;
             let visible = SinkFlow {
                 kind: sink.sink_type.name().to_owned(),
                 state: SinkState::of(&sink, &cursor),
                 name: sink.name,
                 acknowledged: cursor.acknowledged,
                 delivered: cursor.delivered,
-                behind: peat_gateway_state::internal::cursor_lag(reader, &org, &cursor)?,
+                behind: query::cursor_lag(reader, &org, &cursor)?,
                 dead_letters: cursor.letters.map_or(0, |count| count.letters),
                 warnings: warnings.len() as u64,
             };

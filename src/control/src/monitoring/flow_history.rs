@@ -12,9 +12,9 @@ use std::{fs, io};
 
 use peat_gateway_api_types::{FlowHistoryView, FlowInterval, SinkState};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::REPAIR_FROM;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
+use peat_gateway_state::version_gates::REPAIR_FROM;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -24,9 +24,6 @@ use crate::monitoring::flow::{EventFlow, Flows, Reading, STEP_MS};
 use crate::requests::scope::Scope;
 use crate::store::Store;
 use crate::{Call, Error, Reply};
-
-/// The name by which existing log filters select this module.
-const LOG_TARGET: &str = "peat_gateway_control::flow_history";
 
 /// How long the history is retained.
 pub const RANGE_MS_MAX: u64 = 24 * 3_600_000;
@@ -267,7 +264,7 @@ impl FlowHistory {
         let tiers = self.tiers.clone();
         let done = tokio::task::spawn_blocking(move || work(&file, &tiers)).await;
         if let Ok(Err(error)) = done {
-            tracing::warn!(target: LOG_TARGET, %error, path = %path.display(), "{failure}");
+            tracing::warn!(%error, path = %path.display(), "{failure}");
         }
     }
 }

@@ -3,5 +3,5 @@
 pub mod flow;
 pub mod flow_history;
 pub mod notifiers;
-pub(crate) mod problems;
+pub mod problems;
 pub mod watch;

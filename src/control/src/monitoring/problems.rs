@@ -9,8 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_api_types::OpenProblem;
 use peat_gateway_cluster::MemberResponse;
-use peat_gateway_host::internal::{Details, Diagnosis};
-use peat_gateway_host::problems::{Problem, ProblemKind, ProblemRegistry, Scope, TenantProblem};
+use peat_gateway_host::problems::{
+    Details, Diagnosis, Problem, ProblemKind, ProblemRegistry, Scope, TenantProblem,
+};
 use peat_gateway_state::ids::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -270,7 +271,7 @@ mod tests {
     #[test]
     fn cause_and_remedy_are_listed_as_reported_whatever_they_quote() {
         let remedies = [None, Some("restart it"), Some("check the disk; then restart it")];
-        for kind in ProblemKind::all_kinds() {
+        for kind in ProblemKind::ALL.iter().copied() {
             for quoted in QUOTED {
                 for remedy in remedies {
                     let cause = format!("{quoted} is broken: {quoted}");

@@ -4,13 +4,12 @@
 use std::time::{Duration, Instant};
 
 use peat_gateway_leader::LeaderWork;
-use peat_gateway_state::command::{ConfirmStop, ContinueErasure, Extension, Fence};
-use peat_gateway_state::internal::{ContinueDeletion, deleting_organizations, is_held};
+use peat_gateway_state::command::{
+    ConfirmStop, ContinueDeletion, ContinueErasure, Extension, Fence,
+};
+use peat_gateway_state::query::{deleting_organizations, is_held};
 use peat_gateway_state::record::RelocationPhase;
 use peat_gateway_state::{ReadError, Reader, query};
-
-/// The name by which existing log filters select this module.
-const LOG_TARGET: &str = "peat_gateway_control::deletions";
 
 /// Time between two searches for work.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -34,7 +33,7 @@ pub async fn finish_deletions(work: LeaderWork) {
             // Every node applies each step, so the task is busy at most half of the time.
             Some(Ok(true)) => started.elapsed(),
             Some(Err(error)) => {
-                tracing::warn!(target: LOG_TARGET, %error, "failed to continue a deletion or an erasure; retrying");
+                tracing::warn!(%error, "failed to continue a deletion or an erasure; retrying");
                 INTERVAL
             }
             _ => INTERVAL,

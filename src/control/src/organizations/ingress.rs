@@ -3,10 +3,10 @@
 use std::sync::{Arc, OnceLock};
 
 use peat_gateway_api_types::{IngressSelectionBody, IngressView};
-use peat_gateway_state::command::version::INGRESS_FROM;
 use peat_gateway_state::command::{ChangeIngress, Idempotency, IngressChange};
 use peat_gateway_state::ids::{Hash32, OrgId};
 use peat_gateway_state::record::{IngressCommand, Role};
+use peat_gateway_state::version_gates::INGRESS_FROM;
 use peat_gateway_state::{Command, Outcome, ReadError, Reader, Space, query};
 
 use crate::access::{Caller, Operation, Resource, authorize};

@@ -12,9 +12,6 @@ use crate::{Error, Kind};
 impl Organizations {
     /// Returns the error for the organization, or else the formation, if it doesn't exist and the caller could see it
     /// if it did. Returns `None` otherwise, and if the state can't be read.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn missing_parent(
         &self,
         caller: &Caller,

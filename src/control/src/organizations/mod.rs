@@ -1,13 +1,13 @@
 //! Creates, reads, updates and deletes organizations.
 
-pub(crate) mod deletions;
-pub(crate) mod import;
-pub(crate) mod ingress;
-pub(crate) mod journal;
+pub mod deletions;
+pub mod import;
+pub mod ingress;
+pub mod journal;
 mod missing_parent;
-pub(crate) mod moves;
-pub(crate) mod removal;
-pub(crate) mod usage;
+pub mod moves;
+pub mod removal;
+pub mod usage;
 
 use peat_gateway_state::command::{
     CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use peat_gateway_api_types::{MoveState, MoveView};
 use peat_gateway_state::command::{Extension, MoveOrganization, MoveStep};
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::internal::restore_state;
+use peat_gateway_state::query::restore_state;
 use peat_gateway_state::record::{Relocation, RelocationPhase};
 use peat_gateway_state::rejection::{Message, StoredRejection};
 use peat_gateway_state::{ReadError, Reader, query};

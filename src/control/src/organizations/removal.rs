@@ -100,7 +100,7 @@ fn count(reader: &dyn Reader, formations: &[Formation], sinks: &[Sink]) -> Resul
     }
     for Sink { org_id, sink_id, .. } in sinks {
         let cursor = query::cursor(reader, org_id, sink_id)?.unwrap_or_default();
-        let behind = peat_gateway_state::internal::cursor_lag(reader, org_id, &cursor)?;
+        let behind = query::cursor_lag(reader, org_id, &cursor)?;
         removal.sinks += 1;
         removal.dead_letters += cursor.letters.map_or(0, |count| count.letters);
         removal.undelivered_events = removal.undelivered_events.max(behind);

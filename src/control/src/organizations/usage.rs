@@ -4,9 +4,10 @@ pub use peat_gateway_api_types::Usage;
 use peat_gateway_api_types::{FormationSummary, FormationUsage, QuotaUse, Status};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::internal::cursor_lag;
-use peat_gateway_state::record::Cursor;
-use peat_gateway_state::record::{Due, Formation, FormationStatus, OrganizationQuotas, Peer};
+use peat_gateway_state::query::cursor_lag;
+use peat_gateway_state::record::{
+    Cursor, Due, Formation, FormationStatus, OrganizationQuotas, Peer,
+};
 use peat_gateway_state::{Reader, Space, keys, query};
 
 use crate::access::{Operation, Resource, authorize};
@@ -150,9 +151,6 @@ pub struct NearQuota {
 
 impl NearQuota {
     /// Returns what the quota counts, as a plural noun.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn counts(&self) -> &'static str {
         self.counts
     }

@@ -4,13 +4,13 @@ use peat_gateway_api_types::{
     BackfillBody, BackfillView, DeliveryExplanation, SinkCoverage, SkipView,
 };
 use peat_gateway_cdc::coverage::{self, Gap};
-use peat_gateway_cdc::internal::{DeliveryHistory, Erased, Reach};
+use peat_gateway_cdc::{DeliveryHistory, Erased, Reach};
 use peat_gateway_state::command::{ChangeCoverage, CoverageChange, Extension};
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::internal::{KnownDifferences, erased_document, without_response};
+use peat_gateway_state::query::erased_document;
 use peat_gateway_state::record::{
-    Backfill, BackfillScope, DeletionReason, DifferenceKind, Document, EventKind, Payload, Sink,
-    Skip, SkipReason,
+    Backfill, BackfillScope, DeletionReason, DifferenceKind, Document, EventKind, KnownDifferences,
+    Payload, Sink, Skip, SkipReason, without_response,
 };
 use peat_gateway_state::{ReadError, Reader, query};
 

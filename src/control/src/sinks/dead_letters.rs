@@ -1,12 +1,12 @@
 //! Lists, redrives and discards dead letters, which are events that a sink's destination rejected.
 
-use peat_gateway_state::Reader;
+use peat_gateway_state::audit_text::AuditTarget;
 use peat_gateway_state::command::{DiscardDeadLetters, RedriveDeadLetters};
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::internal::AuditTarget;
-use peat_gateway_state::internal::without_response;
-use peat_gateway_state::record::{AuditAction, DeadLetter, DeadLetterSelector, DeadLetterState};
-use peat_gateway_state::{Command, Outcome, query};
+use peat_gateway_state::record::{
+    AuditAction, DeadLetter, DeadLetterSelector, DeadLetterState, without_response,
+};
+use peat_gateway_state::{Command, Outcome, Reader, query};
 
 use super::responses::Responses;
 use super::{existing_sink, sink_id};

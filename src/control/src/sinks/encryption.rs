@@ -8,11 +8,11 @@ use peat_gateway_cdc::sinks::{
     validate_credentials,
 };
 use peat_gateway_keys::SecretKind;
-use peat_gateway_state::command::{DELIVERY_FROM, IMAGES_FROM};
 use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{SealedSecret, Sink, SinkKind};
+use peat_gateway_state::version_gates::{DELIVERY_FROM, IMAGES_FROM};
 
 use super::kept_credentials::StoredCredentials;
 use super::{Sinks, existing_sink, sink_id};

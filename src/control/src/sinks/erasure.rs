@@ -1,10 +1,10 @@
 //! Describes what an erasure does to each sink's copies of the document. (INV-19)
 
 use peat_gateway_api_types::{SinkErasure, SinkState};
-use peat_gateway_cdc::internal::{DeliveryHistory, Erased, Reach};
 use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_cdc::{DeliveryHistory, Erased, Reach};
 use peat_gateway_state::ids::{OrgId, SinkId};
-use peat_gateway_state::internal::is_held;
+use peat_gateway_state::query::is_held;
 use peat_gateway_state::record::Sink;
 use peat_gateway_state::{ReadError, Reader, query};
 

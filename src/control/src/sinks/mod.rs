@@ -27,11 +27,10 @@ use peat_gateway_api_types::{SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::SecretText;
 use peat_gateway_cdc::sinks::{NodeSettings, Settings};
 use peat_gateway_keys::Keyring;
-use peat_gateway_state::command::{
-    CreateSink, DELIVERY_FROM, DeleteSink, PEAT_NODE_FROM, SeekSink, SeekTarget,
-};
+use peat_gateway_state::command::{CreateSink, DeleteSink, SeekSink, SeekTarget};
 use peat_gateway_state::ids::{NAME_BYTES_MAX, OrgId, SinkId};
 use peat_gateway_state::record::{EventKind, Payload, Redaction, Sink, SinkFilter, SinkStart};
+use peat_gateway_state::version_gates::{DELIVERY_FROM, PEAT_NODE_FROM};
 use peat_gateway_state::{Command, Outcome, Reader, query};
 
 use crate::access::{Operation, Resource, authorize};

@@ -2,9 +2,7 @@
 
 use peat_gateway_api_types::{SinkSpec, SinkUpdatePreview, SpecUsage};
 use peat_gateway_cdc::sinks::{Settings, SinkType};
-use peat_gateway_service::internal::{
-    Added, REDIRECTS_PLAINTEXT, added, earlier_deletion, exposures,
-};
+use peat_gateway_service::{Added, REDIRECTS_PLAINTEXT, added, earlier_deletion, exposures};
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
     Cursor, EventKind, HaltCause, Payload, Redaction, Sink, SinkFilter,

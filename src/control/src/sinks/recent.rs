@@ -1,8 +1,8 @@
 //! Authorizes and audits reads of the events that a sink has recently delivered.
 
 use peat_gateway_api_types::RecentEvents;
-use peat_gateway_cdc::internal::{RecentError, recent_events};
-use peat_gateway_state::internal::AuditTarget;
+use peat_gateway_cdc::{RecentError, recent_events};
+use peat_gateway_state::audit_text::AuditTarget;
 use peat_gateway_state::record::AuditAction;
 use peat_gateway_state::{Reader, query};
 
@@ -16,9 +16,6 @@ impl Sinks {
     ///
     /// # Errors
     /// `not_found`; `key_provider_unavailable` if the sink hashes fields.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn recent_events(
         &self,
         call: &Call,

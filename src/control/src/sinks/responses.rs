@@ -1,6 +1,6 @@
 //! Who may see a destination's own words. They may quote the events that it was sent.
 
-use peat_gateway_state::internal::without_response;
+use peat_gateway_state::record::without_response;
 
 use crate::Call;
 use crate::access::{Operation, Resource};

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use peat_gateway_api_types::{self as api_types, RepairView, SinkState};
 use peat_gateway_cdc::attempt_log::FAILING_MS_MAX;
-use peat_gateway_cdc::internal::sink_warnings;
+use peat_gateway_cdc::sink_warnings;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::internal::clock_gaps;
+use peat_gateway_state::query::clock_gaps;
 use peat_gateway_state::record::{Attempt, Cursor, DeadLetterState, HaltCause, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
 use serde::Serialize;
@@ -156,11 +156,7 @@ impl Sinks {
 fn progress(reader: &dyn Reader, sink: &Sink) -> Result<Progress, ReadError> {
     let cursor = query::cursor(reader, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
     let head = query::journal_bounds(reader, &sink.org_id)?.last;
-    Ok(Progress {
-        lag: peat_gateway_state::internal::cursor_lag(reader, &sink.org_id, &cursor)?,
-        cursor,
-        head,
-    })
+    Ok(Progress { lag: query::cursor_lag(reader, &sink.org_id, &cursor)?, cursor, head })
 }
 
 fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {

@@ -7,10 +7,11 @@ use peat_gateway_cdc::sinks::credentials::SinkCredentials;
 use peat_gateway_cdc::sinks::{Failure, Kind as _, OpenContext, Settings};
 use peat_gateway_cdc::{attempt_log, test_event_with};
 use peat_gateway_state::audit::destination;
+use peat_gateway_state::audit_text::AuditTarget;
 use peat_gateway_state::ids::{AppId, OrgId};
-use peat_gateway_state::internal::{AuditTarget, SINK_ROUTES_FROM};
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Attempt, AuditAction, Payload, SinkFilter};
+use peat_gateway_state::version_gates::SINK_ROUTES_FROM;
 
 use super::request::SinkRequest;
 use super::{Sinks, sink_id};

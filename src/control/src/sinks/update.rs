@@ -3,7 +3,7 @@
 use peat_gateway_api_types::{SinkOptions, SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{Settings, SinkType};
-use peat_gateway_service::internal::CredentialChanges;
+use peat_gateway_service::CredentialChanges;
 use peat_gateway_state::Command;
 use peat_gateway_state::command::UpdateSink;
 use peat_gateway_state::ids::OrgId;

@@ -10,7 +10,7 @@ use peat_gateway_state::record::{EnrollmentPolicy, EventKind};
 use peat_gateway_state::{Actor, Outcome};
 use serde_json::json;
 
-use super::super::journal::FollowerEvent;
+use super::super::organizations::journal::FollowerEvent;
 use super::*;
 use peat_gateway_api_types::Start;
 

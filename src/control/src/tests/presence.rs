@@ -3,7 +3,7 @@
 use automerge::AutoCommit;
 use peat_gateway_api_types::{FormationPresence, PresenceUpdate, RotationBody};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::VirtualClock;
+use peat_gateway_host::virtual_clock::VirtualClock;
 use peat_gateway_state::command::{
     Extension, LinkChange, RecordPeers, ReportLinks, ReportPresence,
 };

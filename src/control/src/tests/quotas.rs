@@ -2,7 +2,7 @@ use std::cell::Cell;
 
 use peat_gateway_state::{ReadError, Reader, Space};
 
-use super::super::usage::near_quotas;
+use super::super::organizations::usage::near_quotas;
 use super::*;
 
 /// Counts the rows that are looked up or visited.

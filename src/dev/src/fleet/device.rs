@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_cli::chain;
-use peat_gateway_harness::internal::routed_link;
 use peat_gateway_harness::link::{Shape, ShapedLink};
+use peat_gateway_harness::routed_link;
 use peat_gateway_mesh::endpoint::PeerAddress;
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig, NodeHandle};
 use tokio::time::{Instant, interval, sleep};

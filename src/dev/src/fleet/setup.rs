@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use peat_gateway_client::types::statements::{Purpose, statement};
 use peat_gateway_client::types::{EnrollBody, PoliciesBody, PolicyRule, PresenceUpdate};
 use peat_gateway_client::{Error, requests};
-use peat_gateway_crypto::internal::ed25519;
+use peat_gateway_crypto::ed25519;
 use peat_gateway_mesh::credentials::Credentials;
 use peat_gateway_mesh::identity::{SecretKey, endpoint_secret};
 use peat_gateway_mesh::node::NodeConfig;

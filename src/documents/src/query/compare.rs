@@ -2,7 +2,8 @@
 
 use std::cmp::Ordering;
 
-use peat_gateway_api_types::internal::times::{self, NANOS_PER_SECOND};
+use peat_gateway_api_types::times;
+use peat_gateway_api_types::times::NANOS_PER_SECOND;
 use peat_gateway_scim::syntax::Operator;
 use serde_json::{Number, Value};
 

@@ -112,9 +112,6 @@ impl Export {
     }
 
     /// Adds the classification banner's text: as the last column of CSV, or as a foreign member of GeoJSON.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn mark(&mut self, banner: String) {
         self.file.banner = Some(banner);
     }

@@ -37,6 +37,10 @@ pub use scan::{Extent, Scan};
 pub use source::Source;
 
 pub use crate::observed::Version;
+pub use device_table::devices_csv;
+pub use export::versions_file;
+pub use turn::{Turn, YieldPoint};
+pub use units::UnitScan;
 
 /// Maximum size of the words to search for, in bytes.
 const WORDS_BYTES_MAX: usize = 1024;

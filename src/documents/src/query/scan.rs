@@ -123,9 +123,6 @@ impl Scan {
     }
 
     /// Returns the warnings of a scan that is done.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn warnings(&self) -> &[QueryWarning] {
         &self.warnings
     }

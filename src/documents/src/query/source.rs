@@ -47,9 +47,6 @@ impl<'s> Source<'s> {
     }
 
     /// Like [`Source::new`], for a query that shares the cache. Any later call may wait for another turn.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn in_turns(
         reader: &'s dyn Reader,
         formation: (&'s OrgId, &'s AppId),
@@ -70,9 +67,6 @@ impl<'s> Source<'s> {
     }
 
     /// Leaves out the documents that have been erased since the view was taken.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn omit_erased(&mut self, erased: BTreeSet<DocumentKey>) {
         self.erased = erased;
     }

@@ -11,9 +11,8 @@ use automerge::{
 };
 use peat_gateway_materialized as materialized;
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::internal::MemoryRows;
 use peat_gateway_state::record::{ChangeRow, DocumentCheckpoint, Floor};
-use peat_gateway_state::{Space, codec, keys};
+use peat_gateway_state::{MemoryRows, Space, codec, keys};
 use serde_json::{Value, json};
 
 use super::*;

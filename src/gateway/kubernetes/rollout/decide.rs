@@ -8,10 +8,9 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use peat_gateway_cluster::internal::AlarmKind;
-use peat_gateway_cluster::{NodeStatus, Role};
-use peat_gateway_control::status::ClusterStatus;
-use peat_gateway_control::stopping::StopVerdict;
+use peat_gateway_cluster::{AlarmKind, NodeStatus, Role};
+use peat_gateway_control::cluster::status::ClusterStatus;
+use peat_gateway_control::cluster::stopping::StopVerdict;
 
 use super::objects::{Pod, Rollout};
 

@@ -43,7 +43,7 @@ pub(crate) struct Arguments {
     kubernetes_account_dir: PathBuf,
     /// How long to try; the default is within Helm's default timeout
     #[arg(long, value_name = "SECONDS", default_value_t = 240)]
-    #[arg(value_parser = peat_gateway_config::internal::duration::seconds_within(0..=86_400))]
+    #[arg(value_parser = peat_gateway_config::duration::seconds_within(0..=86_400))]
     timeout_secs: u64,
 }
 

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
 use peat_gateway_cluster::Handle;
-use peat_gateway_control::status::ClusterStatus;
+use peat_gateway_control::cluster::status::ClusterStatus;
 use serde_json::{Value, json};
 
 use super::client::{POD, STATEFUL_SET};

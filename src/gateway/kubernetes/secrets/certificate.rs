@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use peat_gateway_cli::internal::pki::{self, Ca, Purpose};
+use peat_gateway_cli::pki;
+use peat_gateway_cli::pki::{Ca, Purpose};
 use peat_gateway_host::pem;
 use serde_json::Value;
 use time::{Duration, OffsetDateTime};

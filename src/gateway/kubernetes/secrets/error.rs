@@ -1,6 +1,6 @@
 //! Why `init-secrets` can't create or update the Secrets.
 
-use peat_gateway_cli::internal::pki;
+use peat_gateway_cli::pki;
 use thiserror::Error;
 
 use super::super::error::{Cause, Remedy, RequestError};

@@ -20,9 +20,8 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
-use peat_gateway_cli::internal::pki::{Purpose, random_secret};
-use peat_gateway_cli::output;
-use peat_gateway_cli::{Exit, Failure};
+use peat_gateway_cli::pki::{Purpose, random_secret};
+use peat_gateway_cli::{Exit, Failure, output};
 use serde_json::{Value, json};
 
 use super::client::{Client, SECRET};
@@ -80,7 +79,7 @@ pub(crate) struct Arguments {
     kubernetes_account_dir: PathBuf,
     /// How long to retry failed requests to the Kubernetes API
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
-    #[arg(value_parser = peat_gateway_config::internal::duration::seconds_within(0..=u64::MAX))]
+    #[arg(value_parser = peat_gateway_config::duration::seconds_within(0..=u64::MAX))]
     retry_secs: u64,
 }
 

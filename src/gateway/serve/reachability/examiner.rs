@@ -5,12 +5,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use peat_gateway_cdc::internal::check_sink;
+use peat_gateway_cdc::check_sink;
 use peat_gateway_cdc::sinks::NodeSettings;
 use peat_gateway_cluster::Handle;
 use peat_gateway_control::formations::Formations;
 use peat_gateway_keys::Keyring;
-use peat_gateway_observer::internal::{check_formation, listen_address};
+use peat_gateway_observer::{check_formation, listen_address};
 use peat_gateway_state::ids::{AppId, OrgId, SinkId};
 use peat_gateway_state::record::Formation;
 use peat_gateway_state::{ReadError, Reader, query};

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::internal::{Diagnosis, kinds, spawn_blocking};
+use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_host::periodic::Periodic;
+use peat_gateway_host::problems::{Diagnosis, ProblemKind};
 use peat_gateway_keys::Keyring;
 use peat_gateway_keys::check::missing_keys;
 use peat_gateway_keys::ring::sealed_with;
@@ -34,7 +35,7 @@ pub(super) async fn watch(context: Context) {
             file.display()
         );
         let diagnosis = is_needed.await??.then(|| Diagnosis::new(cause, remedy));
-        context.problems.diagnose(kinds::BACKUP_KEY, diagnosis);
+        context.problems.diagnose(ProblemKind::BACKUP_KEY, diagnosis);
         Ok(())
     };
     Periodic::new("check the key of backups", INTERVAL).run(refresh).await;

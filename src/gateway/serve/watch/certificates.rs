@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use peat_gateway_api_types::FormationSettings;
-use peat_gateway_control::internal::expiry_time;
-use peat_gateway_host::internal::kinds;
+use peat_gateway_control::expiry_time;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, TenantProblem};
-use peat_gateway_state::internal::formation_settings;
+use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
+use peat_gateway_state::query::formation_settings;
 use peat_gateway_state::record::{Certificate, Formation};
 use peat_gateway_state::{ReadError, Reader, query};
 
@@ -26,9 +25,9 @@ const CERTIFICATES_MAX: usize = 1000;
 /// Keeps the problems up to date for as long as it is polled.
 pub(super) async fn watch(Context { problems, handle, .. }: Context) {
     let refresh = async move || {
-        let before = problems.of_tenants(|one| one.problem.kind == kinds::CERTIFICATE_EXPIRY);
+        let before = problems.of_tenants(|one| one.problem.kind == ProblemKind::CERTIFICATE_EXPIRY);
         let found = handle.query_local(move |view| read(view, &before, expiry_time(view)?)).await?;
-        problems.report_of_tenants(kinds::CERTIFICATE_EXPIRY, found);
+        problems.report_of_tenants(ProblemKind::CERTIFICATE_EXPIRY, found);
         Ok(())
     };
     let schedule = Periodic::new("find expiring certificates", INTERVAL);
@@ -55,7 +54,7 @@ fn read(
         )?;
         due.retain(|one| due_at(one) <= now);
         let mut problem =
-            Problem::new(kinds::CERTIFICATE_EXPIRY, String::new()).about(app.to_string());
+            Problem::new(ProblemKind::CERTIFICATE_EXPIRY, String::new()).about(app.to_string());
         if let Some(first) = due.first() {
             let certificates =
                 counted(due.len(), "device certificate expires", "device certificates expire");

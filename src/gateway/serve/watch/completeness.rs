@@ -4,10 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use peat_gateway_control::completeness::{CompletenessStatus, FormationCompleteness, GapReason};
-use peat_gateway_host::internal::{Diagnosis, INVALID_CERTIFICATES};
+use peat_gateway_control::documents::completeness::{
+    CompletenessStatus, FormationCompleteness, GapReason,
+};
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
+use peat_gateway_host::problems::{
+    Diagnosis, INVALID_CERTIFICATES, Problem, ProblemKind, TenantProblem,
+};
 use peat_gateway_metrics::{Series, catalog};
 
 use super::Context;

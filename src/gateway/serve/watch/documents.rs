@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use peat_gateway_api_types::DocumentTotalsView;
 use peat_gateway_control::documents::lifecycle::totals;
-use peat_gateway_host::internal::{Diagnosis, kinds};
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
+use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog, register};
 use peat_gateway_state::query;
 
@@ -52,7 +51,7 @@ pub(super) async fn watch(Context { registry, problems, handle, documents, .. }:
         near_quota.set(count as i64);
         problems.diagnose(ProblemKind::DOCUMENT_QUOTA, (count > 0).then(|| problem(count)));
         problems.report_of_tenants(
-            kinds::DIVERGED_DOCUMENTS,
+            ProblemKind::DIVERGED_DOCUMENTS,
             all.iter().filter_map(diverged_problem).collect(),
         );
         Ok(())
@@ -70,7 +69,7 @@ fn diverged_problem(totals: &DocumentTotalsView) -> Option<TenantProblem> {
     let message = format!(
         "{documents} diverged in formation {app}, because devices hold conflicting versions"
     );
-    let mut problem = Problem::new(kinds::DIVERGED_DOCUMENTS, message).about(app.clone());
+    let mut problem = Problem::new(ProblemKind::DIVERGED_DOCUMENTS, message).about(app.clone());
     problem.details.title = Some(format!("{documents} diverged in {org}/{app}"));
     (*diverged > 0).then(|| problem.of_tenant(org, Some(app)))
 }

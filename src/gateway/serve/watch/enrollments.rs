@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::internal::kinds;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, TenantProblem};
+use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::{Context, counted};
@@ -18,7 +17,8 @@ const INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// Keeps the problems up to date for as long as it is polled.
 pub(super) async fn watch(Context { problems, handle, .. }: Context) {
     let refresh = async move || {
-        problems.report_of_tenants(kinds::PENDING_ENROLLMENTS, handle.query_local(read).await?);
+        problems
+            .report_of_tenants(ProblemKind::PENDING_ENROLLMENTS, handle.query_local(read).await?);
         Ok(())
     };
     let schedule = Periodic::new("count pending enrollments", INTERVAL);
@@ -38,7 +38,8 @@ fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
         let devices = counted(waiting.len(), "device is", "devices are");
         let message =
             format!("{devices} waiting for approval in formation {app}, first {}", oldest.node_id);
-        let mut problem = Problem::new(kinds::PENDING_ENROLLMENTS, message).about(app.to_string());
+        let mut problem =
+            Problem::new(ProblemKind::PENDING_ENROLLMENTS, message).about(app.to_string());
         problem.details.title = Some(format!("{devices} waiting for approval in {org}/{app}"));
         problem.details.since = Some(oldest.requested_at);
         problem.details.page = Some("/inbox".to_owned());

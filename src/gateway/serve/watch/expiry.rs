@@ -5,10 +5,9 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::kinds;
 use peat_gateway_host::pem;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::Problem;
+use peat_gateway_host::problems::{Problem, ProblemKind};
 use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::query;
 use tokio::task::spawn_blocking;
@@ -87,7 +86,7 @@ pub(super) fn tls_problems(
             format!("{} {verb} at {}", certificate.description(), super::timestamp(expires_at));
         let is_due = expires_at <= unix_ms() + TLS_WARNING_MS;
         is_due.then(|| {
-            Problem::new(kinds::TLS_EXPIRY, message).about(certificate.subject().to_owned())
+            Problem::new(ProblemKind::TLS_EXPIRY, message).about(certificate.subject().to_owned())
         })
     };
     certificates.into_iter().filter_map(problem).collect()

@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use peat_gateway_control::internal::expiry_time;
+use peat_gateway_control::expiry_time;
 use peat_gateway_control::providers::{Definition, ProviderKind};
-use peat_gateway_host::internal::{Diagnosis, kinds};
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, TenantProblem};
+use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind, TenantProblem};
 use peat_gateway_state::ids::{OrgId, ScopedId};
-use peat_gateway_state::internal::{GeneratedKey, KeyKind, keys_before_fips};
+use peat_gateway_state::query::{GeneratedKey, KeyKind, keys_before_fips};
 use peat_gateway_state::record::Provider;
 use peat_gateway_state::{ReadError, Reader, query};
 
@@ -32,8 +31,8 @@ pub(super) async fn watch(Context { handle, problems, .. }: Context) {
             "keys from before the FIPS conversion are in use",
             "see `peat-gateway problems`",
         );
-        problems.diagnose(kinds::FIPS_KEYS, (!found.is_empty()).then_some(notice));
-        problems.report_of_tenants(kinds::FIPS_KEYS, found);
+        problems.diagnose(ProblemKind::FIPS_KEYS, (!found.is_empty()).then_some(notice));
+        problems.report_of_tenants(ProblemKind::FIPS_KEYS, found);
         Ok(())
     };
     let schedule = Periodic::new("find keys from before the FIPS conversion", INTERVAL_MIN);
@@ -80,6 +79,6 @@ fn problem(org: Option<&OrgId>, kind: KeyKind, names: &[String]) -> TenantProble
     if let more @ 1.. = names.len().saturating_sub(NAMED_MAX) {
         cause += &format!(" and {more} more");
     }
-    let problem = Problem::diagnosed(kinds::FIPS_KEYS, Diagnosis::new(cause, remedy));
+    let problem = Problem::diagnosed(ProblemKind::FIPS_KEYS, Diagnosis::new(cause, remedy));
     problem.about(what.to_owned()).of_tenant(org.map_or("", OrgId::as_str), None)
 }

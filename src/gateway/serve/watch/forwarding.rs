@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
+use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind, TenantProblem};
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::internal::without_response;
 use peat_gateway_state::query;
-use peat_gateway_state::record::Forwarding;
+use peat_gateway_state::record::{Forwarding, without_response};
 
 use super::Context;
 

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
+use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind, TenantProblem};
 use peat_gateway_state::record::{Relocation, RelocationPhase};
 use peat_gateway_state::{ReadError, Reader, query};
 

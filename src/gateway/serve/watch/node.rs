@@ -4,10 +4,10 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use peat_gateway_api::ServerCertificate;
 use peat_gateway_backup::{BackupFile, BackupStatus};
+use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::{Diagnosis, kinds, spawn_blocking};
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, ProblemKind};
+use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind};
 
 use super::expiry::{self, TlsCertificate};
 use super::{Context, timestamp};
@@ -42,18 +42,18 @@ fn check(Context { handle, problems, backups, api_certificate, peer_ca, .. }: &C
             ca_expires.map(|seconds| UNIX_EPOCH + Duration::from_secs(seconds)),
         ),
     ];
-    report(kinds::TLS_EXPIRY, expiry::tls_problems(tls));
+    report(ProblemKind::TLS_EXPIRY, expiry::tls_problems(tls));
 
     // An alarm already says why the node isn't ready.
     let has_alarm = !problems.current(|kind| kind == ProblemKind::ALARM).is_empty();
     let unready = handle.check_readiness().err().filter(|_| !has_alarm);
     report(
-        kinds::NOT_READY,
-        Vec::from_iter(unready.map(|why| Problem::new(kinds::NOT_READY, why.to_string()))),
+        ProblemKind::NOT_READY,
+        Vec::from_iter(unready.map(|why| Problem::new(ProblemKind::NOT_READY, why.to_string()))),
     );
 
-    let unscheduled = Problem::new(kinds::NO_BACKUPS, "no backups are scheduled".to_owned());
-    report(kinds::NO_BACKUPS, Vec::from_iter(backups.is_none().then_some(unscheduled)));
+    let unscheduled = Problem::new(ProblemKind::NO_BACKUPS, "no backups are scheduled".to_owned());
+    report(ProblemKind::NO_BACKUPS, Vec::from_iter(backups.is_none().then_some(unscheduled)));
     let status = backups
         .as_ref()
         .zip(handle.cluster_id())
@@ -71,7 +71,7 @@ fn check(Context { handle, problems, backups, api_certificate, peer_ca, .. }: &C
         && let Some(cluster_id) = handle.cluster_id()
     {
         let ahead = backups.backups_ahead(cluster_id, handle.node_id());
-        problems.diagnose(kinds::BACKUPS_AHEAD, describe_ahead(&ahead));
+        problems.diagnose(ProblemKind::BACKUPS_AHEAD, describe_ahead(&ahead));
     }
 }
 

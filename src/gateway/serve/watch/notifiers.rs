@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, ProblemKind};
+use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind};
 use peat_gateway_metrics::{catalog, register};
-use peat_gateway_state::internal::without_response;
 use peat_gateway_state::query;
+use peat_gateway_state::record::without_response;
 
 use super::Context;
 

@@ -4,15 +4,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use peat_gateway_api_types::FormationPresence;
+use peat_gateway_control::devices::reason::Reason as PresenceReason;
 use peat_gateway_control::devices::roster::Device;
-use peat_gateway_control::internal::{ActiveRosters, PresenceReason};
+use peat_gateway_control::devices::rosters::ActiveRosters;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::{Diagnosis, INVALID_CERTIFICATES, kinds};
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
+use peat_gateway_host::problems::{
+    Diagnosis, INVALID_CERTIFICATES, Problem, ProblemKind, TenantProblem,
+};
 use peat_gateway_metrics::{Series, catalog, register};
-use peat_gateway_state::command::PRESENCE_FROM;
 use peat_gateway_state::record::PresenceState;
+use peat_gateway_state::version_gates::PRESENCE_FROM;
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::{Context, timestamp};
@@ -70,7 +72,7 @@ pub(super) async fn watch(Context { registry, problems, handle, devices, .. }: C
         problems.report_of_tenants(ProblemKind::FORMATION_LOST, lost);
         let (silent, excessive): (Vec<_>, _) = (all.into_iter().flat_map(|sample| sample.problems))
             .partition(|one| one.problem.kind == ProblemKind::SILENT_DEVICES);
-        problems.report_of_tenants(kinds::EXCESS_TRAFFIC, excessive);
+        problems.report_of_tenants(ProblemKind::EXCESS_TRAFFIC, excessive);
         let count = silent.iter().filter(|one| one.problem.details.ending.is_none()).count();
         let notice =
             Diagnosis::new(format!("{count} overdue"), "`peat-gateway problems` names them");
@@ -170,7 +172,8 @@ fn excess_traffic(app: &str, device: &Device, since: u64) -> Problem {
         "look for polling on the device, or limit the gateway's checks with `peat-gateway formation budget {app} \
          --device {name}`"
     );
-    let mut problem = Problem::diagnosed(kinds::EXCESS_TRAFFIC, Diagnosis::new(cause, remedy));
+    let mut problem =
+        Problem::diagnosed(ProblemKind::EXCESS_TRAFFIC, Diagnosis::new(cause, remedy));
     problem.details.title = Some(format!("The link of {name} carries too much traffic"));
     problem.details.since = Some(since);
     problem

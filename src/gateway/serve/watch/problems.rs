@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use peat_gateway_control::internal::{problems_of_node, shared_problems};
+use peat_gateway_control::monitoring::problems::{
+    of_node as problems_of_node, shared as shared_problems,
+};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::ProblemKind;
 use peat_gateway_metrics::{Series, catalog};
@@ -17,11 +19,11 @@ const INTERVAL_MAX: Duration = Duration::from_secs(30);
 
 /// Keeps the metric up to date for as long as it is polled.
 pub(super) async fn watch(Context { registry, problems, .. }: Context) {
-    let mut counts = Series::register(&registry, &catalog::internal::PROBLEMS);
+    let mut counts = Series::register(&registry, &catalog::PROBLEMS);
     let refresh = async move || {
         let shared = shared_problems(&problems);
         let own = problems_of_node(&problems);
-        counts.replace(ProblemKind::all_kinds().map(|kind| {
+        counts.replace(ProblemKind::ALL.iter().copied().map(|kind| {
             let shared = shared.iter().filter(|one| one.is_open() && one.view.kind == kind.name);
             let own = own.iter().filter(|one| one.kind == kind);
             ([kind.name.to_owned()], (shared.count() + own.count()) as u64)

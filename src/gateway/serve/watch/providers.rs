@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use peat_gateway_control::Error;
 use peat_gateway_control::providers::{Cause, Failure, Providers};
-use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
+use peat_gateway_host::problems::{Diagnosis, ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::Provider;

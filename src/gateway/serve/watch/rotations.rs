@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::internal::{Diagnosis, kinds};
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, TenantProblem};
-use peat_gateway_state::internal::{all_formations, restore_state, unconfirmed_certificates};
+use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind, TenantProblem};
+use peat_gateway_state::query::{all_formations, restore_state, unconfirmed_certificates};
 use peat_gateway_state::record::Formation;
 use peat_gateway_state::{ReadError, Reader, query};
 
@@ -26,8 +25,9 @@ pub(super) async fn watch(Context { problems, handle, .. }: Context) {
                 "a restore has left a rotation open, or devices unconfirmed",
                 "see `peat-gateway problems`",
             );
-            problems.diagnose(kinds::RESTORED_ROTATION, (!found.is_empty()).then_some(notice));
-            problems.report_of_tenants(kinds::RESTORED_ROTATION, found);
+            problems
+                .diagnose(ProblemKind::RESTORED_ROTATION, (!found.is_empty()).then_some(notice));
+            problems.report_of_tenants(ProblemKind::RESTORED_ROTATION, found);
             seen = counters;
         }
         Ok(())
@@ -43,7 +43,7 @@ fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
     }
     for Formation { org_id: org, app_id: app, .. } in all_formations(view)? {
         let mut add = |condition: &str, diagnosis| {
-            let problem = Problem::diagnosed(kinds::RESTORED_ROTATION, diagnosis)
+            let problem = Problem::diagnosed(ProblemKind::RESTORED_ROTATION, diagnosis)
                 .about(format!("{app} {condition}"));
             found.push(problem.of_tenant(org.as_str(), Some(app.as_str())));
         };

@@ -6,12 +6,10 @@ use std::time::Duration;
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_cdc::SinkState;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
+use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog};
-use peat_gateway_state::internal::without_response;
-use peat_gateway_state::record::{Cursor, Sink};
+use peat_gateway_state::record::{Cursor, Sink, without_response};
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::Context;
@@ -41,7 +39,7 @@ struct SinkSample {
 /// Keeps metrics and problems up to date for as long as it is polled.
 pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
     let mut names = Series::register(&registry, &catalog::SINK_INFO);
-    let mut destinations = Series::register(&registry, &catalog::internal::SINK_DESTINATION);
+    let mut destinations = Series::register(&registry, &catalog::SINK_DESTINATION);
     let mut states = Series::register(&registry, &catalog::SINK_STATE);
     let mut totals = Series::register(&registry, &catalog::SINKS_BY_STATE);
     let mut behind = Series::register(&registry, &catalog::SINK_BEHIND_EVENTS);
@@ -86,8 +84,8 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
 fn read(view: &dyn Reader) -> Result<Vec<SinkSample>, ReadError> {
     let seen = |sink: Sink| {
         let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
-        let lag_events = peat_gateway_state::internal::cursor_lag(view, &sink.org_id, &cursor)?;
-        let warnings = peat_gateway_cdc::internal::sink_warnings(view, &sink)?;
+        let lag_events = query::cursor_lag(view, &sink.org_id, &cursor)?;
+        let warnings = peat_gateway_cdc::sink_warnings(view, &sink)?;
         let first_warning = warnings.into_iter().next();
         Ok(SinkSample { sink, cursor, lag_events, first_warning })
     };

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use peat_gateway_control::internal::expiry_time;
-use peat_gateway_host::internal::kinds;
+use peat_gateway_control::expiry_time;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, TenantProblem};
+use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog, register};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{ApiToken, Directory};
@@ -32,7 +31,7 @@ pub(super) async fn watch(Context { registry, handle, problems, .. }: Context) {
         let now = handle.query_local(expiry_time).await?;
         let all = handle.query_local(read).await?;
         problems.report_of_tenants(
-            kinds::TOKEN_EXPIRY,
+            ProblemKind::TOKEN_EXPIRY,
             all.iter().filter_map(|one| problem(one, now)).collect(),
         );
         let unexpired = all.into_iter().filter(|token| token.until > now);
@@ -80,7 +79,8 @@ fn problem(
     let since = due_at(*issued_at, *until, WARNING_PERIOD_MS);
     let noun = if kind == "api" { "API token" } else { "SCIM token of" };
     let message = format!("the {noun} {name} expires at {}", timestamp(*until));
-    let mut problem = Problem::new(kinds::TOKEN_EXPIRY, message).about(format!("{kind}/{name}"));
+    let mut problem =
+        Problem::new(ProblemKind::TOKEN_EXPIRY, message).about(format!("{kind}/{name}"));
     problem.details.since = Some(since);
     problem.details.ending = (*until <= now).then_some("expired");
     (since..until.saturating_add(ENDING_KEPT_MS))

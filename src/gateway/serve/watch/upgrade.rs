@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use peat_gateway_cluster::Upgrade;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::{Diagnosis, kinds};
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::Problem;
+use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind};
 
 use super::{Context, timestamp};
 
@@ -27,7 +26,7 @@ pub(super) async fn watch(Context { problems, handle, .. }: Context) {
             problem.details.quiet_until = problems.since(Some(""), &problem) + QUIET_MS;
             problem.of_tenant("", None)
         });
-        problems.report_of_tenants(kinds::UPGRADE, Vec::from_iter(pending));
+        problems.report_of_tenants(ProblemKind::UPGRADE, Vec::from_iter(pending));
         Ok(())
     };
     Periodic::new("check for a pending upgrade", INTERVAL).run(refresh).await;
@@ -50,7 +49,7 @@ fn problem(Upgrade { to, held_back_by, automatic_in }: &Upgrade, now_ms: u64) ->
         let cause = format!("the upgrade to version {to} is blocked: {}", held_back_by.join("; "));
         ("is blocked", Diagnosis::new(cause, "run the new build on every member, or roll back"))
     };
-    let mut problem = Problem::diagnosed(kinds::UPGRADE, diagnosis);
+    let mut problem = Problem::diagnosed(ProblemKind::UPGRADE, diagnosis);
     problem.details.title = Some(format!("The upgrade to version {to} {state}"));
     problem
 }

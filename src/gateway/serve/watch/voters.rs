@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::internal::kinds;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::Problem;
+use peat_gateway_host::problems::{Problem, ProblemKind};
 
 use super::Context;
 
@@ -22,11 +21,11 @@ pub(super) async fn watch(Context { problems, handle, .. }: Context) {
             let cause = format!(
                 "the only voters are {one} and {other}, so the cluster stops if either fails"
             );
-            let mut problem = Problem::new(kinds::TWO_VOTERS, cause);
+            let mut problem = Problem::new(ProblemKind::TWO_VOTERS, cause);
             problem.details.quiet_until = problems.since(Some(""), &problem) + QUIET_MS;
             found.push(problem.of_tenant("", None));
         }
-        problems.report_of_tenants(kinds::TWO_VOTERS, found);
+        problems.report_of_tenants(ProblemKind::TWO_VOTERS, found);
         Ok(())
     };
     Periodic::new("count the voters", INTERVAL).run(refresh).await;

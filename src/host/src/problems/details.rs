@@ -33,9 +33,6 @@ pub const INVALID_CERTIFICATES: &str = "invalid_certificates";
 
 impl ProblemRegistry {
     /// Returns when a problem began, in Unix ms. `org` is given for what was reported with the organizations' problems.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn since(&self, org: Option<&str>, problem: &Problem) -> u64 {
         problem.details.since.unwrap_or_else(|| {
             let identity = (org.unwrap_or_default().to_owned(), problem.subject.clone());
@@ -46,9 +43,6 @@ impl ProblemRegistry {
     }
 
     /// Returns the problem of each member that doesn't respond, by name, given its message. Remembers when each began.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn nodes_down(&self, messages: Vec<(String, String)>) -> BTreeMap<String, Problem> {
         let problem = |(node, message)| (node, Problem::new(ProblemKind::NODE_DOWN, message));
         let mut down: BTreeMap<String, Problem> = messages.into_iter().map(problem).collect();

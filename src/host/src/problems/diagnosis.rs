@@ -36,9 +36,6 @@ impl fmt::Display for Diagnosis {
 
 impl Problem {
     /// Creates a problem without a subject, and renders its message.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn diagnosed(kind: ProblemKind, diagnosis: Diagnosis) -> Self {
         let mut problem = Self::new(kind, diagnosis.to_string());
         problem.details.diagnosis = diagnosis.remedy.is_some().then_some(diagnosis);
@@ -46,9 +43,6 @@ impl Problem {
     }
 
     /// Returns the cause and the remedy. If the problem was created from a message, all of that is the cause.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn diagnosis(&self) -> Diagnosis {
         self.details.diagnosis.clone().unwrap_or_else(|| Diagnosis::of_cause(&self.message))
     }

@@ -51,78 +51,19 @@ macro_rules! kinds {
                 guide: &Guide { permission: $permission, page: $page, alerts: &$alerts, title: $title, remedy: $remedy },
             };
         )*
-        pub(super) const ALL: &[ProblemKind] = &[$(ProblemKind {
-            name: $name,
-            scope: Scope::$scope,
-            guide: &Guide { permission: $permission, page: $page, alerts: &$alerts, title: $title, remedy: $remedy },
-        },)*];
+        /// Every kind.
+        pub const ALL: &[ProblemKind] = &[$(Self::$kind,)*];
     };
-}
-
-/// The kinds that aren't part of the Rust API. Most of them don't appear in `/health`.
-pub mod kinds {
-    use super::{Guide, ProblemKind, Scope};
-
-    kinds! {
-        /// A node's TLS certificate or CA expires soon. The subject says which.
-        TLS_EXPIRY = "tls_expiry", Node, "cluster:read", "/cluster", ["CertificateExpiring"],
-            "A TLS certificate expires soon", "replace its files, which the node reloads";
-        /// A node responds, but serves no requests.
-        NOT_READY = "not_ready", Node, "cluster:read", "/cluster", ["NodeMissing"],
-            "A node is not ready", "see `peat-gateway cluster status`";
-        /// The node that lists the problems has no `PEAT_BACKUP_DIR`.
-        NO_BACKUPS = "no_backups", Cluster, "cluster:read", "/cluster/backups", ["BackupMissing"],
-            "No backups are scheduled", "set PEAT_BACKUP_DIR to a bucket or a directory";
-        /// A node's disk was rolled back, and some of its backups are from the history that was lost.
-        BACKUPS_AHEAD = "backups_ahead", Node, "cluster:read", "/cluster/backups", [],
-            "Backups are ahead of the cluster's state", "restore the newest of them, or move or delete them";
-        /// The cluster's secrets are encrypted with a key that only a node's data directory has.
-        BACKUP_KEY = "backup_key", Node, "cluster:read", "/cluster/backups", [],
-            "Backups need a key that isn't configured", "see `peat-gateway keys status`";
-        /// The cluster has exactly two voters.
-        TWO_VOTERS = "two_voters", Cluster, "cluster:read", "/cluster", [],
-            "The cluster has only two voters", "add a third voter, or remove one with `peat-gateway cluster remove`";
-        /// A node's peers, callers or backups show another cluster where its own should be.
-        OTHER_CLUSTER = "other_cluster", Node, "cluster:read", "/cluster", [],
-            "Another cluster is where this one should be", "see `peat-gateway cluster status` on each node";
-        /// An API token or a SCIM token expires soon.
-        TOKEN_EXPIRY = "token_expiry", Cluster, "access:read", "/access", ["TokenExpiring"],
-            "A token expires soon", "rotate it, or delete it if it is no longer needed";
-        /// Devices haven't renewed certificates that expire soon. The subject is the formation's ID.
-        CERTIFICATE_EXPIRY = "certificate_expiry", Cluster, "certificate:read", "/certificates?show=ending", ["DeviceCertificatesExpiring"],
-            "Device certificates expire soon", "let the devices connect and renew them, or issue new ones";
-        /// Devices wait for an operator's approval. The subject is the formation's ID.
-        PENDING_ENROLLMENTS = "pending_enrollments", Cluster, "enrollment:read", "", [],
-            "Devices are waiting for approval", "decide with `peat-gateway enrollment approve` or `deny`";
-        /// A link's traffic is far out of proportion to its device's changes. The subject is the formation's ID and the device.
-        EXCESS_TRAFFIC = "excess_traffic", Cluster, "certificate:read", "/devices", [],
-            "A device's link carries too much traffic", "see `peat-gateway device get`";
-        /// Devices hold conflicting versions of documents. The subject is the formation's ID.
-        DIVERGED_DOCUMENTS = "diverged_documents", Cluster, "formation:read", "/documents?diverged=true", [],
-            "Documents are diverged", "choose a version with `peat-gateway document resolve`";
-        /// A node can't write or replay the recovery log, or finds another cluster's at its destination.
-        RECOVERY_LOG = "recovery_log", Node, "cluster:read", "/cluster/backups", [],
-            "The recovery log needs attention", "check PEAT_BACKUP_DIR";
-        /// A restore has left a formation's rotation open, or its devices unconfirmed. The subject is the formation's ID and the cause.
-        RESTORED_ROTATION = "restored_rotation", Cluster, "certificate:read", "/rotation", [],
-            "A rotation needs an operator after a restore", "see `peat-gateway formation rotation`";
-        /// Keys that existed before the cluster required the FIPS build are in use. The subject is their kind.
-        FIPS_KEYS = "fips_keys", Cluster, "access:read", "", [],
-            "Keys from before the FIPS conversion are in use", "replace them";
-        /// Some members run a build with a newer cluster version than the cluster's.
-        UPGRADE = "upgrade", Cluster, "cluster:read", "/cluster", ["UpgradePending"],
-            "An upgrade is pending", "see `peat-gateway cluster status`";
-    }
 }
 
 impl ProblemKind {
     kinds! {
-        /// The admin token was used although a user or group administers the platform.
-        ADMIN_TOKEN_USED = "access", Node, "cluster:read", "/access", [],
-            "The admin token is in use", "sign in with your own account, and keep the token for emergencies";
         /// The admin token's file can't be reloaded.
         ADMIN_TOKEN_FILE = "admin_token", Node, "cluster:read", "/cluster", ["FileRejected"],
             "The admin token's file can't be reloaded", "fix the file";
+        /// The admin token was used although a user or group administers the platform.
+        ADMIN_TOKEN_USED = "access", Node, "cluster:read", "/access", [],
+            "The admin token is in use", "sign in with your own account, and keep the token for emergencies";
         /// An alarm is raised. The subject is the alarm's code.
         ALARM = "alarm", Node, "cluster:read", "/cluster", ["Alarm", "VolumeFilling"],
             "An alarm is raised", "follow the runbook that `peat-gateway cluster status` names";
@@ -135,6 +76,15 @@ impl ProblemKind {
         /// A node's last backup has failed.
         BACKUPS = "backups", Node, "cluster:read", "/cluster/backups", ["BackupFailing", "BackupStale"],
             "Backups are failing", "check PEAT_BACKUP_DIR";
+        /// A node's disk was rolled back, and some of its backups are from the history that was lost.
+        BACKUPS_AHEAD = "backups_ahead", Node, "cluster:read", "/cluster/backups", [],
+            "Backups are ahead of the cluster's state", "restore the newest of them, or move or delete them";
+        /// The cluster's secrets are encrypted with a key that only a node's data directory has.
+        BACKUP_KEY = "backup_key", Node, "cluster:read", "/cluster/backups", [],
+            "Backups need a key that isn't configured", "see `peat-gateway keys status`";
+        /// Devices haven't renewed certificates that expire soon. The subject is the formation's ID.
+        CERTIFICATE_EXPIRY = "certificate_expiry", Cluster, "certificate:read", "/certificates?show=ending", ["DeviceCertificatesExpiring"],
+            "Device certificates expire soon", "let the devices connect and renew them, or issue new ones";
         /// The cluster token's file can't be reloaded.
         CLUSTER_TOKEN_FILE = "cluster_token", Node, "cluster:read", "/cluster", ["FileRejected"],
             "The cluster token's file can't be reloaded", "fix the file";
@@ -144,12 +94,27 @@ impl ProblemKind {
         /// CRLs are missing or out of date.
         CRLS = "crls", Node, "cluster:read", "/cluster", ["CrlOutdated"],
             "CRLs are missing or out of date", "import a current CRL, or make its distribution point reachable";
+        /// The leader can't connect to reachable devices.
+        DEVICE_CONNECTIONS = "mesh", Cluster, "cluster:read", "/cluster", [],
+            "The leader can't connect to devices", "check the firewall for the mesh ports";
         /// The disk is filling up.
         DISK_FORECAST = "disk_forecast", Node, "cluster:read", "/cluster", ["DiskFillingUp"],
             "The disk is filling up", "limit the history, or enlarge the volume";
+        /// Devices hold conflicting versions of documents. The subject is the formation's ID.
+        DIVERGED_DOCUMENTS = "diverged_documents", Cluster, "formation:read", "/documents?diverged=true", [],
+            "Documents are diverged", "choose a version with `peat-gateway document resolve`";
         /// Formations are close to their quota of documents.
         DOCUMENT_QUOTA = "document_quota", Cluster, "cluster:read", "/orgs", ["DocumentQuota"],
             "Formations are near their quota of documents", "let documents expire, or raise the quota";
+        /// A device key is in use at two addresses.
+        DUPLICATE_DEVICE_KEYS = "mesh keys", Cluster, "cluster:read", "/cluster", [],
+            "A device key is in use twice", "revoke the key, and enroll both devices again";
+        /// A link's traffic is far out of proportion to its device's changes. The subject is the formation's ID and the device.
+        EXCESS_TRAFFIC = "excess_traffic", Cluster, "certificate:read", "/devices", [],
+            "A device's link carries too much traffic", "see `peat-gateway device get`";
+        /// Keys that existed before the cluster required the FIPS build are in use. The subject is their kind.
+        FIPS_KEYS = "fips_keys", Cluster, "access:read", "", [],
+            "Keys from before the FIPS conversion are in use", "replace them";
         /// No device of a formation is connected. The subject is the formation's ID.
         FORMATION_LOST = "formation_lost", Cluster, "formation:read", "/devices", ["FormationLost"],
             "A formation has lost all its devices", "check their power and network";
@@ -168,12 +133,12 @@ impl ProblemKind {
         /// Some organizations' commands are late.
         INGRESS_DEGRADED = "ingress_degraded", Cluster, "cluster:read", "/cluster", [],
             "Commands over NATS are late", "see `peat-gateway ingress status`";
-        /// A key provider is failing. The subject is the key's name.
-        KEY_PROVIDER = "key_provider", Node, "cluster:read", "/cluster", ["KeyProviderDown"],
-            "A key provider is failing", "see `peat-gateway keys status`";
         /// The node lacks a key that the cluster uses.
         KEYS = "keys", Node, "cluster:read", "/cluster", [],
             "A key is missing", "configure the key on this node";
+        /// A key provider is failing. The subject is the key's name.
+        KEY_PROVIDER = "key_provider", Node, "cluster:read", "/cluster", ["KeyProviderDown"],
+            "A key provider is failing", "see `peat-gateway keys status`";
         /// The initial members can't be read from Kubernetes.
         KUBERNETES_BOOTSTRAP = "kubernetes_founding", Node, "cluster:read", "/cluster", ["KubernetesFailing"],
             "The initial members can't be read from Kubernetes", "check the pod's service account";
@@ -186,12 +151,6 @@ impl ProblemKind {
         /// A rollout can't be reconciled.
         KUBERNETES_ROLLOUT = "kubernetes_rollout", Node, "cluster:read", "/cluster", ["KubernetesFailing"],
             "A rollout can't be reconciled", "check the pod's service account";
-        /// The leader can't connect to reachable devices.
-        DEVICE_CONNECTIONS = "mesh", Cluster, "cluster:read", "/cluster", [],
-            "The leader can't connect to devices", "check the firewall for the mesh ports";
-        /// A device key is in use at two addresses.
-        DUPLICATE_DEVICE_KEYS = "mesh keys", Cluster, "cluster:read", "/cluster", [],
-            "A device key is in use twice", "revoke the key, and enroll both devices again";
         /// A formation's UDP port isn't exposed.
         MESH_PORTS = "mesh_ports", Cluster, "cluster:read", "/cluster", ["FormationIncomplete"],
             "A formation's port isn't exposed", "expose more UDP ports";
@@ -204,18 +163,36 @@ impl ProblemKind {
         /// Notifiers fail to deliver their messages.
         NOTIFIERS = "notifiers", Cluster, "organization:read", "/notifiers", ["NotifierFailing"],
             "A notifier is failing", "fix its webhook, and run `peat-gateway notifier test`";
+        /// A node responds, but serves no requests.
+        NOT_READY = "not_ready", Node, "cluster:read", "/cluster", ["NodeMissing"],
+            "A node is not ready", "see `peat-gateway cluster status`";
+        /// The node that lists the problems has no `PEAT_BACKUP_DIR`.
+        NO_BACKUPS = "no_backups", Cluster, "cluster:read", "/cluster/backups", ["BackupMissing"],
+            "No backups are scheduled", "set PEAT_BACKUP_DIR to a bucket or a directory";
         /// The leader's open file limit holds formations back.
         OPEN_FILES = "open_files", Cluster, "cluster:read", "/cluster", ["FormationIncomplete"],
             "The open file limit holds formations back", "raise the limit";
+        /// A node's peers, callers or backups show another cluster where its own should be.
+        OTHER_CLUSTER = "other_cluster", Node, "cluster:read", "/cluster", [],
+            "Another cluster is where this one should be", "see `peat-gateway cluster status` on each node";
         /// The peer certificate files can't be reloaded.
         PEER_CERTIFICATE_FILES = "peer_certificates", Node, "cluster:read", "/cluster", ["FileRejected"],
             "The peer certificates can't be reloaded", "fix the certificate and key files";
+        /// Devices wait for an operator's approval. The subject is the formation's ID.
+        PENDING_ENROLLMENTS = "pending_enrollments", Cluster, "enrollment:read", "", [],
+            "Devices are waiting for approval", "decide with `peat-gateway enrollment approve` or `deny`";
         /// An organization uses most of a quota.
         QUOTA = "quota", Cluster, "organization:read", "", ["QuotaNearLimit"],
             "A quota is nearly used up", "delete something, or raise the quota with `peat-gateway org update`";
+        /// A node can't write or replay the recovery log, or finds another cluster's at its destination.
+        RECOVERY_LOG = "recovery_log", Node, "cluster:read", "/cluster/backups", [],
+            "The recovery log needs attention", "check PEAT_BACKUP_DIR";
         /// A restored cluster is waiting to be released.
         RESTORED = "restored", Cluster, "cluster:read", "/cluster", [],
             "The restored cluster delivers nothing until it is released", "run `peat-gateway cluster release`";
+        /// A restore has left a formation's rotation open, or its devices unconfirmed. The subject is the formation's ID and the cause.
+        RESTORED_ROTATION = "restored_rotation", Cluster, "certificate:read", "/rotation", [],
+            "A rotation needs an operator after a restore", "see `peat-gateway formation rotation`";
         /// A rollout is waiting for a pod.
         ROLLOUT = "rollout", Cluster, "cluster:read", "/cluster", ["RolloutWaiting"],
             "A rollout is waiting for a pod", "see `peat-gateway cluster status`";
@@ -225,25 +202,30 @@ impl ProblemKind {
         /// Sinks need an operator.
         SINKS = "sinks", Cluster, "sink:read", "/sinks", ["SinkFailing", "SinkDeadLetters"],
             "A sink needs attention", "see `peat-gateway sink status`";
+        /// A node's TLS certificate or CA expires soon. The subject says which.
+        TLS_EXPIRY = "tls_expiry", Node, "cluster:read", "/cluster", ["CertificateExpiring"],
+            "A TLS certificate expires soon", "replace its files, which the node reloads";
+        /// An API token or a SCIM token expires soon.
+        TOKEN_EXPIRY = "token_expiry", Cluster, "access:read", "/access", ["TokenExpiring"],
+            "A token expires soon", "rotate it, or delete it if it is no longer needed";
         /// The name of a trusted proxy doesn't resolve.
         TRUSTED_PROXY_NAMES = "trusted_proxy_names", Node, "cluster:read", "/cluster", [],
             "The name of a trusted proxy doesn't resolve", "check PEAT_TRUSTED_PROXIES and DNS";
-    }
-
-    /// Returns all kinds.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
-    pub fn all_kinds() -> impl Iterator<Item = Self> {
-        Self::ALL.iter().chain(kinds::ALL).copied()
+        /// The cluster has exactly two voters.
+        TWO_VOTERS = "two_voters", Cluster, "cluster:read", "/cluster", [],
+            "The cluster has only two voters", "add a third voter, or remove one with `peat-gateway cluster remove`";
+        /// Some members run a build with a newer cluster version than the cluster's.
+        UPGRADE = "upgrade", Cluster, "cluster:read", "/cluster", ["UpgradePending"],
+            "An upgrade is pending", "see `peat-gateway cluster status`";
     }
 
     /// Returns the kind that has this name, which a node of a later release may have reported.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn named(name: &str) -> Self {
-        Self::all_kinds().find(|kind| kind.name == name).unwrap_or_else(|| Self::node("unknown"))
+        Self::ALL
+            .iter()
+            .copied()
+            .find(|kind| kind.name == name)
+            .unwrap_or_else(|| Self::node("unknown"))
     }
 
     /// Whether a problem of this kind only counts problems that are also reported for each organization.

@@ -9,18 +9,18 @@
 //!
 //! A component that already tracks its own failures registers a source, so that there is no copy to go stale.
 
-pub(crate) mod details;
-pub(crate) mod diagnosis;
-pub(crate) mod kind;
+mod details;
+mod diagnosis;
+mod kind;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-pub use kind::{ProblemKind, Scope};
+pub use details::{Details, INVALID_CERTIFICATES};
+pub use diagnosis::Diagnosis;
+pub use kind::{Guide, ProblemKind, Scope};
 
-use self::details::Details;
-use self::diagnosis::Diagnosis;
 use crate::clock::unix_ms;
 
 /// A current problem. Its kind and subject identify it for as long as it lasts, while its message may change.
@@ -123,9 +123,6 @@ impl ProblemRegistry {
     }
 
     /// Like [`ProblemRegistry::report`], for a problem that has its own remedy.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn diagnose(&self, kind: ProblemKind, diagnosis: Option<Diagnosis>) -> bool {
         let mut entries = self.lock();
         let problem = diagnosis.map(|diagnosis| Problem::diagnosed(kind, diagnosis));

@@ -29,7 +29,7 @@ use std::sync::Arc;
 
 pub use crl::CrlBudget;
 pub use names::claimed_subject;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 pub use peat_gateway_identity_types::certificate::{CrlStatus, NameFrom, Revocation, Settings};
 pub use possession::{any_client, check_possession, prove_possession};
 use rustls::pki_types::CertificateDer;
@@ -65,9 +65,6 @@ impl Checker {
     ///
     /// # Errors
     /// A setting is invalid.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn from_settings(settings: &Settings, fetcher: Fetcher) -> Result<Self, InvalidSetting> {
         let trust = TrustStore::new(settings)?;
         let sources = Sources::new(settings, trust.issuers(), fetcher)?;

@@ -3,7 +3,7 @@
 //! Requests have no nonce, as in RFC 5019, because large CAs sign their responses in advance. A response's
 //! validity period limits how long it can be replayed.
 
-use peat_gateway_crypto::internal::checksum;
+use peat_gateway_crypto::checksum;
 use x509_cert::der::asn1::OctetString;
 use x509_cert::der::oid::db::rfc5280::{ID_AD_OCSP, ID_KP_OCSP_SIGNING};
 use x509_cert::der::oid::db::rfc5912::ID_SHA_1;

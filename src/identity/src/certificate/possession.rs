@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use peat_gateway_crypto::internal::tls;
+use peat_gateway_crypto::tls;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};

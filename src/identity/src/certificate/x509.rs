@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::ops::Range;
 use std::time::Duration;
 
-use peat_gateway_crypto::internal::{sha256, tls};
+use peat_gateway_crypto::{sha256, tls};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
 use x509_cert::der::asn1::{AnyRef, BitStringRef};

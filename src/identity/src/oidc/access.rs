@@ -2,7 +2,7 @@
 
 use openidconnect::core::CoreTokenType;
 use openidconnect::{AccessToken, IntrospectionUrl, TokenIntrospectionResponse};
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use serde_json::Value;
 
 use super::claims::{Audience, VerifiedClaims};

@@ -12,7 +12,7 @@ use openidconnect::{
     AuthType, ClientId, ClientSecret, EmptyAdditionalClaims, EndpointNotSet, EndpointSet,
     IssuerUrl, JsonWebKeySet, StandardErrorResponse, StandardTokenIntrospectionResponse, TokenUrl,
 };
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use serde_json::{Value, json};
 
 use super::discovery::{Metadata, endpoint};

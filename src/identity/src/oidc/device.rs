@@ -9,7 +9,7 @@ use std::pin::Pin;
 
 use openidconnect::core::CoreDeviceAuthorizationResponse;
 use openidconnect::{AsyncHttpClient, DeviceAuthorizationUrl, HttpRequest, HttpResponse, Scope};
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use serde_json::json;
 use tokio::sync::mpsc;
 

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{AlgorithmFamily, DecodingKey, DecodingKeyKind};
-use peat_gateway_crypto::internal::signature::{Curve, Hash, RsaPadding, verify_curve, verify_rsa};
+use peat_gateway_crypto::signature::{Curve, Hash, RsaPadding, verify_curve, verify_rsa};
 use serde::Deserialize;
 use serde_json::Value;
 use x509_cert::Certificate;

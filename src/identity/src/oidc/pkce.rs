@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use peat_gateway_crypto::internal::{random, sha256};
+use peat_gateway_crypto::{random, sha256};
 
 /// Returns a new verifier of 43 characters (§4.1).
 pub(super) fn random_verifier() -> Result<String, random::Error> {

@@ -1,6 +1,6 @@
 //! Validates a signed assertion as SAML profiles §4.1.4.3 requires, and extracts the identity.
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use serde_json::{Value, json};
 
 use super::Settings;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use saml_rs::binding::xml_escape;
 
 use super::keys::{self, Key};
@@ -37,9 +37,6 @@ impl Checker {
     ///
     /// # Errors
     /// A setting is invalid.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn from_settings(
         settings: &Settings,
         entity_id: &str,

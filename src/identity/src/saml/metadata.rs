@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use x509_cert::Certificate;

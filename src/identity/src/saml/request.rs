@@ -5,7 +5,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use reqwest::Url;
 use saml_rs::binding::deflate_raw_encode;
 

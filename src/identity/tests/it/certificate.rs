@@ -168,7 +168,7 @@ async fn a_source_that_the_resolver_denies_is_not_an_outage() {
     let Some(authority) = TestCa::start().await else { return };
     let extensions = authority.card("ann").replace("authorityInfoAccess", "#");
     let ann = authority.issue("ann", "root", &extensions);
-    peat_gateway_crypto::internal::tls::install_provider();
+    peat_gateway_crypto::tls::install_provider();
     let client = reqwest::Client::builder().no_proxy().tls_certs_only([]).dns_resolver(Denying);
     let failing = Fetcher::new(client.build().unwrap(), |_| Ok(()));
     let denying = failing.clone().with_denials(|error| error.is::<std::fmt::Error>());

@@ -16,7 +16,7 @@ mod support;
 
 /// Returns a fetcher that trusts no CA, and whose outbound policy denies the path `/denied`.
 fn fetcher() -> peat_gateway_identity::Fetcher {
-    peat_gateway_crypto::internal::tls::install_provider();
+    peat_gateway_crypto::tls::install_provider();
     let client =
         reqwest::Client::builder().no_proxy().tls_certs_only([]).build().expect("a client");
     peat_gateway_identity::Fetcher::new(client, |url| match url.path() {

@@ -154,7 +154,7 @@ pub(crate) async fn read(
 #[cfg(not(feature = "postgres"))]
 mod postgres {
     pub(super) async fn read(_: &str, _: Option<String>) -> Result<super::Store, super::Failure> {
-        let why = peat_gateway_host::internal::missing_feature("postgres");
+        let why = peat_gateway_host::missing_feature::missing_feature("postgres");
         Err(crate::usage(format!("importing from Postgres {why}")))
     }
 }

@@ -12,8 +12,7 @@ use aws_smithy_runtime_api::client::http::{
 use aws_smithy_runtime_api::client::orchestrator::{HttpRequest, HttpResponse};
 use aws_smithy_runtime_api::client::result::ConnectorError;
 use peat_gateway_host::environment::{Environment, Process};
-use peat_gateway_net::internal::aws_authorities;
-use peat_gateway_net::{proxy, trust};
+use peat_gateway_net::{aws_authorities, proxy, trust};
 use reqwest::{NoProxy, Proxy, redirect};
 
 pub(crate) fn client() -> SharedHttpClient {

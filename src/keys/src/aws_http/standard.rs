@@ -3,12 +3,12 @@
 use aws_sdk_kms::config::SharedHttpClient;
 use aws_smithy_http_client::Connector;
 use aws_smithy_http_client::proxy::ProxyConfig;
-use aws_smithy_http_client::tls::{self, rustls_provider::CryptoMode};
+use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
+use aws_smithy_http_client::tls::{self};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_host::environment::{Environment, Process};
-use peat_gateway_net::internal::aws_ca_bundle;
-use peat_gateway_net::proxy;
+use peat_gateway_net::{aws_ca_bundle, proxy};
 
 pub(crate) fn client() -> SharedHttpClient {
     let provider = tls::Provider::Rustls(CryptoMode::Ring);

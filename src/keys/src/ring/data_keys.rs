@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 
 use super::{Keyring, Ring};
 use crate::cache::{DATA_KEY_AGE_MAX, DataKey, Id};

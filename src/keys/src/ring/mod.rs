@@ -18,7 +18,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use peat_gateway_crypto::internal::aead;
+use peat_gateway_crypto::aead;
 use peat_gateway_host::problems::{Problem, ProblemKind};
 use prometheus::Registry;
 use zeroize::Zeroizing;

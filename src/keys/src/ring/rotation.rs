@@ -1,7 +1,7 @@
 //! Creates new versions of keys, and moves secrets to the active key.
 
-use peat_gateway_crypto::internal::constant_time;
-use peat_gateway_crypto::internal::mode::IS_FIPS;
+use peat_gateway_crypto::constant_time;
+use peat_gateway_crypto::mode::IS_FIPS;
 
 use super::{Keyring, decrypt_error, sealed_with};
 use crate::cache::DATA_KEY_AGE_MAX;

@@ -23,6 +23,8 @@ use crate::saved::SavedDocument;
 use body::HASH_BYTES;
 use budget::DecodeBudget;
 
+pub use patches::check_patches_size;
+
 const UNKNOWN_TYPE: DecodeError = DecodeError::Malformed("unknown chunk type");
 
 /// Why bytes were rejected as Automerge chunks.

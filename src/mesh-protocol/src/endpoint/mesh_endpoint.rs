@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use iroh::endpoint::{Connection, ConnectionError, QuicTransportConfig, presets};
 use iroh::{Endpoint, EndpointAddr, EndpointId, RelayMode, SecretKey, TransportAddr};
-use peat_gateway_crypto::internal::tls;
+use peat_gateway_crypto::tls;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::admission::{self, NoResponse};

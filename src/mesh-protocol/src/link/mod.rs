@@ -182,9 +182,6 @@ impl Link {
     }
 
     /// Like [`Link::recv`], with the payload's reservation.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn receive_reserved(&mut self) -> Option<(LinkEvent, Option<Reservation>)> {
         let Queued { event, memory: Memory { large, reservation } } = self.events.recv().await?;
         drop(large);
@@ -193,17 +190,11 @@ impl Link {
     }
 
     /// Makes the link reserve memory for each further payload before it reads it. Only the first call has an effect.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn reserve_payloads(&self, reserve: Reserve) {
         self.reserve.get_or_init(|| reserve);
     }
 
     /// Makes the link close the peer's finished streams together with its next frame, or else after `delay_max`.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn hold_streams(&self, delay_max: Duration) {
         self.sender.held.set_delay_max(delay_max);
     }

@@ -39,6 +39,8 @@ catalog! { DATA:
             "Time until the node's disk is full at the current rate; -1 unless that is within a week.";
         NOTIFIERS_FAILING = GAUGE "peat_notifiers_failing" [] ALL,
             "Notifiers whose last attempt failed.";
+        PROBLEMS = GAUGE "peat_problems" [kind] ALL,
+            "Entries of `peat-gateway problems` by kind: those of the cluster and all organizations, and this node's own.";
     }
     "Meshes" {
         MESH_FORMATIONS = GAUGE "peat_mesh_formations" [] OBSERVER,
@@ -131,6 +133,8 @@ catalog! { DATA:
             "Events that the sink recognized as duplicates.";
         CDC_RETRIES = COUNTER "peat_cdc_retries_total" [org, sink] WORKER,
             "Failed delivery attempts.";
+        SINK_DESTINATION = GAUGE "peat_sink_destination_info" [org, sink, kind] SINKS,
+            "Always 1. Maps a sink's ID to the kind of its destination, which tells s3 from file.";
     }
     "Commands over NATS" {
         INGRESS_UP = GAUGE "peat_ingress_up" [] INGRESS,

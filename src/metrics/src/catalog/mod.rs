@@ -22,16 +22,10 @@ macro_rules! catalog {
 }
 
 mod data;
-mod further;
 mod node;
 
 pub use data::*;
 pub use node::*;
-
-/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
-pub mod internal {
-    pub use super::further::*;
-}
 
 /// A heading of the reference, and its metrics.
 pub type Section = (&'static str, &'static [crate::Definition]);
@@ -40,5 +34,5 @@ const ALL: &str = "All";
 
 /// Returns all metrics in the order of the reference.
 pub fn sections() -> Vec<Section> {
-    [NODE, DATA, further::FURTHER].concat()
+    [NODE, DATA].concat()
 }

@@ -27,6 +27,8 @@ catalog! { NODE:
             "Maximum number of open file descriptors.";
         PROCESS_START_TIME = GAUGE "process_start_time_seconds" [] LINUX,
             "Unix time at which the process started.";
+        FIPS_MODE = GAUGE "peat_fips_mode" [] ALL,
+            "1 if the node runs the FIPS build, which starts only in FIPS mode, and 0 otherwise.";
     }
     "HTTP API" {
         HTTP_REQUESTS = COUNTER "peat_http_requests_total" [route, method, status] "All, after the first request",

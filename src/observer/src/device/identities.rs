@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use peat_gateway_state::ids::PublicKey;
-use peat_gateway_state::internal::{FormerKeys, KeyChange};
+use peat_gateway_state::record::{FormerKeys, KeyChange};
 
 /// The successors of a formation's former keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

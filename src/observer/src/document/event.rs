@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 
 use automerge::{Change, ChangeHash};
 use peat_gateway_cdc::unwrap::wrapping_of;
-use peat_gateway_crypto::internal::sha256;
-use peat_gateway_materialized::State;
-use peat_gateway_materialized::internal::chunks;
+use peat_gateway_crypto::sha256;
+use peat_gateway_materialized::{State, untrusted as chunks};
 use peat_gateway_mesh::{json, patches, value_wrapper};
 use peat_gateway_state::codec;
 use peat_gateway_state::command::{EventBody, NewEvent};

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use peat_gateway_materialized::internal::chunks::ChunkError;
+use peat_gateway_materialized::untrusted::ChunkError;
 use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 use thiserror::Error;
 

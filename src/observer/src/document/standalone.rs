@@ -3,7 +3,7 @@
 use automerge::Automerge;
 use automerge::sync::{Message, State, SyncDoc as _};
 use bytes::Bytes;
-use peat_gateway_materialized::internal::chunks;
+use peat_gateway_materialized::untrusted as chunks;
 use peat_gateway_mesh::json;
 use serde_json::Value;
 

@@ -3,8 +3,8 @@
 use automerge::Change;
 use peat_gateway_materialized::{Document, SavedDocument, changes_of};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
-use peat_gateway_state::internal::erased_document;
 use peat_gateway_state::query;
+use peat_gateway_state::query::erased_document;
 use peat_gateway_state::record::{Deletion, DeletionReason, Divergence};
 use peat_gateway_state::space::{ReadError, Reader};
 

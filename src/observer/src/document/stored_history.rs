@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use automerge::ChangeHash;
-use peat_gateway_materialized::internal::chunks;
+use peat_gateway_materialized::untrusted as chunks;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::Document;

@@ -3,9 +3,8 @@
 use std::collections::HashSet;
 
 use automerge::{Automerge, Change, ChangeHash};
-use peat_gateway_control::internal::Content;
-use peat_gateway_materialized::internal::chunks;
-use peat_gateway_materialized::{Document, LONG_HISTORY_CHANGES, State};
+use peat_gateway_control::documents::version_fields::Content;
+use peat_gateway_materialized::{Document, LONG_HISTORY_CHANGES, State, untrusted as chunks};
 use peat_gateway_mesh::json;
 
 use super::aging::Aging;

@@ -7,13 +7,11 @@ use std::time::Duration;
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::dialect::Dialect;
-use peat_gateway_state::command::{
-    Extension, IDENTITY_FROM, LINKS_FROM, PEAT_NODE_FROM, PEERS_PER_COMMAND_MAX, RecordPeers,
-    ReportLinks,
-};
+use peat_gateway_state::command::{Extension, PEERS_PER_COMMAND_MAX, RecordPeers, ReportLinks};
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::record::{LinkReport, Peer, PeerDialect, PeerLink};
 use peat_gateway_state::space::ReadError;
+use peat_gateway_state::version_gates::{IDENTITY_FROM, LINKS_FROM, PEAT_NODE_FROM};
 use peat_gateway_state::{Command, query};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 

@@ -1,10 +1,10 @@
 //! Decides whether a formation's committed certificates admit a device's key.
 
-use peat_gateway_state::command::ACCESS_FROM;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::query;
 use peat_gateway_state::record::MeshAccess;
 use peat_gateway_state::space::{ReadError, Reader};
+use peat_gateway_state::version_gates::ACCESS_FROM;
 
 use crate::advice::Advice;
 

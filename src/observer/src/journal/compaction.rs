@@ -11,10 +11,11 @@ use std::time::Duration;
 
 use automerge::Automerge;
 use peat_gateway_materialized::{self as materialized, LONG_HISTORY_CHANGES, SavedDocument, State};
-use peat_gateway_state::command::{CHECKPOINTS_FROM, CheckpointDocument, CompactDocument};
+use peat_gateway_state::command::{CheckpointDocument, CompactDocument};
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
 use peat_gateway_state::query::{self, DocumentContent};
 use peat_gateway_state::record::Document;
+use peat_gateway_state::version_gates::CHECKPOINTS_FROM;
 use peat_gateway_state::{Command, Reader};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};

@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_cluster::{Changes, Handle, ProposeError};
-use peat_gateway_control::internal::expiry_time;
+use peat_gateway_control::expiry_time;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_mesh::genesis::Genesis;

@@ -14,12 +14,13 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 
-use peat_gateway_control::completeness::GapReason;
+use peat_gateway_control::documents::completeness::GapReason;
 use peat_gateway_state::command::{
-    AppendChanges, DocumentBatch, IDENTITY_FROM, NewEvent, RowForm, SequencedEvent,
+    AppendChanges, DocumentBatch, NewEvent, RowForm, SequencedEvent,
 };
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::outcome::code;
+use peat_gateway_state::version_gates::IDENTITY_FROM;
 use peat_gateway_state::{Command, Outcome, Rejection, codec};
 use peat_gateway_trace::scoped;
 use tokio::sync::mpsc;

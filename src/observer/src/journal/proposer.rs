@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_cluster::ProposeError;
-use peat_gateway_crypto::internal::sha256;
-use peat_gateway_host::internal::spawn_blocking;
+use peat_gateway_crypto::sha256;
+use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_state::command::{PART_BYTES_MAX, StagePart};
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::outcome::code;

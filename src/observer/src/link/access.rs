@@ -13,14 +13,14 @@ use std::sync::Arc;
 use peat_gateway_control::enrollment::Enrollment;
 use peat_gateway_control::rejections::RejectionLog;
 use peat_gateway_control::{Caller, Kind};
+use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_host::causes::chain;
-use peat_gateway_host::internal::spawn_blocking;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_mesh::link::{Link, LinkEvent};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
-use peat_gateway_state::internal::{current_key, former_keys};
 use peat_gateway_state::query;
+use peat_gateway_state::query::{current_key, former_keys};
 use peat_gateway_state::space::{ReadError, Reader};
 
 use super::enrollment::source;

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use peat_gateway_control::completeness::GapReason;
+use peat_gateway_control::documents::completeness::GapReason;
 use peat_gateway_host::causes::chain;
-use peat_gateway_host::internal::Diagnosis;
-use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
+use peat_gateway_host::problems::{Diagnosis, ProblemKind, ProblemRegistry};
 use peat_gateway_mesh::endpoint::{
     CLOSE_AUTH_FAILED, CLOSE_CERTIFICATE_REQUIRED, CLOSE_NOT_A_MEMBER, LinkError,
 };

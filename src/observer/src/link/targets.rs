@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_control::formations::Formations;
-use peat_gateway_host::internal::spawn_blocking;
+use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::identity::{self, EndpointId};
 use peat_gateway_net::guard::{Guard, ResolveError};

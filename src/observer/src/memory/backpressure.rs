@@ -13,7 +13,7 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use peat_gateway_host::internal::{Charged, DeliveryMemory, Turn};
+use peat_gateway_host::delivery_memory::{Charged, DeliveryMemory, Turn};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
 

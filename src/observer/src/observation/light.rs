@@ -3,7 +3,7 @@
 //! A few bytes can describe millions of operations, and a small change can complete a large one, so the size of a frame
 //! proves nothing on its own.
 
-use peat_gateway_materialized::internal::chunks;
+use peat_gateway_materialized::untrusted as chunks;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_state::ids::DocumentKey;
 

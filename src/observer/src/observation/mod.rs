@@ -28,13 +28,14 @@ pub(super) mod versions;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use peat_gateway_control::completeness::GapReason;
-use peat_gateway_materialized::internal::chunks;
+use peat_gateway_control::documents::completeness::GapReason;
+use peat_gateway_materialized::untrusted as chunks;
 use peat_gateway_mesh::negentropy;
-use peat_gateway_state::command::{EventBody, NewEvent, PEAT_NODE_FROM};
+use peat_gateway_state::command::{EventBody, NewEvent};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::record::DeletionReason;
 use peat_gateway_state::space::ReadError;
+use peat_gateway_state::version_gates::PEAT_NODE_FROM;
 
 use crate::device::timing::SPREAD_TIME;
 use crate::device::{Devices, Effect, Handling, Index, Mention, Pending, Sample};

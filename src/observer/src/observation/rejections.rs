@@ -1,8 +1,8 @@
 //! Rejects a document's changes, from one link or from all links, and records the resulting gaps.
 
-use peat_gateway_control::completeness::GapReason;
-use peat_gateway_crypto::internal::sha256;
-use peat_gateway_materialized::internal::chunks::ChunkError;
+use peat_gateway_control::documents::completeness::GapReason;
+use peat_gateway_crypto::sha256;
+use peat_gateway_materialized::untrusted::ChunkError;
 use peat_gateway_mesh::json::JSON_DEPTH_MAX;
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{DOCUMENT_KEY_BYTES_MAX, DocumentKey};

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use automerge::{Change, ChangeHash};
-use peat_gateway_state::command::CHECKPOINTS_FROM;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use peat_gateway_state::internal::{ErasedDocument, erased_document};
 use peat_gateway_state::query;
-use peat_gateway_state::record::{DeletionReason, Document, EventKind, event_id};
+use peat_gateway_state::query::erased_document;
+use peat_gateway_state::record::{DeletionReason, Document, ErasedDocument, EventKind, event_id};
 use peat_gateway_state::space::ReadError;
+use peat_gateway_state::version_gates::CHECKPOINTS_FROM;
 
 use crate::document::aging::Aging;
 use crate::document::event;

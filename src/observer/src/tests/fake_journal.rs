@@ -14,14 +14,13 @@ use peat_gateway_state::command::{
 };
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, MeshNodeId, OrgId, PublicKey};
-use peat_gateway_state::internal::MemoryRows;
 use peat_gateway_state::record::{
     ClusterSettings, Document, EnrollmentPolicy, OrganizationQuotas, Peer, Revocation, SealedSecret,
 };
 use peat_gateway_state::space::{ReadError, Reader, Space};
 use peat_gateway_state::{
-    Actor, Command, EntryPosition, Envelope, Outcome, Rejection, RejectionKind, VERSION, apply,
-    codec, keys, query,
+    Actor, Command, EntryPosition, Envelope, MemoryRows, Outcome, Rejection, RejectionKind,
+    VERSION, apply, codec, keys, query,
 };
 use tokio::sync::watch;
 use zeroize::Zeroizing;

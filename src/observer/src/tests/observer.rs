@@ -5,15 +5,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use peat_gateway_control::formations::mesh_address::MeshAddresses;
 use peat_gateway_control::memory::Memory;
-use peat_gateway_control::mesh_address::MeshAddresses;
 use peat_gateway_control::{Service, Settings};
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{Kek, Keyring};
 use peat_gateway_mesh::endpoint::PeerAddress;
-use peat_gateway_mesh::identity;
-use peat_gateway_mesh::json;
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
+use peat_gateway_mesh::{identity, json};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::{EnrollmentPolicy, Formation, FormationStatus};

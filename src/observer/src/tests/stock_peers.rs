@@ -7,7 +7,7 @@ use automerge::sync::{Capability, Message, State, SyncDoc};
 use automerge::transaction::Transactable;
 use automerge::{Automerge, Change, ChangeHash, ROOT, ReadDoc};
 use bytes::Bytes;
-use peat_gateway_materialized::internal::chunks;
+use peat_gateway_materialized::untrusted as chunks;
 use peat_gateway_mesh::json;
 use peat_gateway_state::command::{AppendChanges, DocumentBatch, RowForm, SequencedEvent};
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
@@ -24,8 +24,7 @@ use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
 use crate::metrics::Metrics;
 use crate::moment::Moment;
-use crate::observation::EXISTENCE_GUARD;
-use crate::observation::{Observation, UNKNOWN_CHANGE};
+use crate::observation::{EXISTENCE_GUARD, Observation, UNKNOWN_CHANGE};
 use crate::reply::SyncReply;
 
 const SEEDS: u64 = 300;

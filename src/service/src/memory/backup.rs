@@ -9,9 +9,6 @@ use peat_gateway_state::{Actor, Command, ReadError, Reader, Space, query};
 use super::{Memory, State, TERM};
 
 /// What a test of the whole lifecycle does with the cluster.
-///
-/// Internal: not part of the API.
-#[doc(hidden)]
 impl Memory {
     /// Returns a view of the current state.
     pub fn view(&self) -> Box<dyn Reader + Send> {

@@ -21,11 +21,11 @@ use peat_gateway_state::apply::{Effects, Overlay};
 use peat_gateway_state::command::{ClaimEpoch, Fence, InitializeCluster};
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{Epoch, NodeId};
-use peat_gateway_state::internal::{MemoryRows, RecoveryFact, RecoveryRecord, recovery_records};
-use peat_gateway_state::record::ClusterSettings;
+use peat_gateway_state::query::recovery_records;
+use peat_gateway_state::record::{ClusterSettings, RecoveryFact, RecoveryRecord};
 use peat_gateway_state::{
-    Actor, Command, EntryPosition, Envelope, Outcome, Rejection, RejectionKind, Space, VERSION,
-    apply, codec,
+    Actor, Command, EntryPosition, Envelope, MemoryRows, Outcome, Rejection, RejectionKind, Space,
+    VERSION, apply, codec,
 };
 use tokio::sync::watch;
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_api_types::UsedFor;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_state::command::{
     ChangeDirectory, CreateApiToken, DirectoryChange, PutProvider, RotateApiToken, UpdateFormation,
 };
-use peat_gateway_state::internal::quoted;
+use peat_gateway_state::description::quoted;
 use peat_gateway_state::record::{ApiToken, Grant, Grantee, Identity, Provider, Role};
 use peat_gateway_state::{Reader, query};
 use serde_json::Value;

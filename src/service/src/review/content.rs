@@ -1,8 +1,9 @@
 //! Reviews changes that delete documents or audit entries, take them elsewhere, or bring erased ones back.
 
 use peat_gateway_state::command::{ChangeDocument, SetAuditRetention, SetForwarding, SetPolicies};
+use peat_gateway_state::description::quoted;
 use peat_gateway_state::ids::{DocumentKey, Hash32, OrgId};
-use peat_gateway_state::internal::{erased_after, erased_document, publishes_withheld, quoted};
+use peat_gateway_state::query::{erased_after, erased_document, publishes_withheld};
 use peat_gateway_state::record::{CollectionPolicy, ForwardingSettings, may_remove_more};
 use peat_gateway_state::{Reader, query};
 use serde_json::json;

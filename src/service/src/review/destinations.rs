@@ -3,8 +3,8 @@
 //! Addresses are compared as they are written, so another name of the same server counts as another destination.
 
 use peat_gateway_api_types::{SinkOptions, SinkType};
+use peat_gateway_state::description::quoted;
 use peat_gateway_state::ids::{OrgId, SinkId};
-use peat_gateway_state::internal::quoted;
 use peat_gateway_state::record::{Redaction, Sink, SinkFilter, SinkKind};
 use peat_gateway_state::{Reader, query};
 use serde_json::{Value, json};

@@ -11,11 +11,12 @@ pub(crate) mod sinks;
 
 use peat_gateway_cluster::Consistency;
 use peat_gateway_state::Reader;
+use peat_gateway_state::description::{Approval, Change, Permission, Request, Target};
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::internal::{Approval, Change, Permission, Request, Target};
 use peat_gateway_state::record::GuardedAction;
 
-use crate::{Caller, Cluster, Error, Operation, READ_TIMEOUT, Resource, authorize};
+use crate::cluster::{Cluster, READ_TIMEOUT};
+use crate::{Caller, Error, Operation, Resource, authorize};
 
 /// An action that needs an approval if its organization has enabled the two-person rule.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -2,7 +2,7 @@
 
 use super::{accounts, directory_trust, rows};
 use crate::apply::work::{ApplyContext, Decided, check_revision, echo, found, reject};
-use crate::command::{Actor, PutEntry, RECOVERY_FROM};
+use crate::command::{Actor, PutEntry};
 use crate::ids::{Hash32, ScopedId};
 use crate::outcome::Outcome;
 use crate::record::{
@@ -11,6 +11,7 @@ use crate::record::{
 };
 use crate::rejection::{Message, RecordKind};
 use crate::space::Space;
+use crate::version_gates::RECOVERY_FROM;
 use crate::{keys, query};
 
 pub(super) fn enable(

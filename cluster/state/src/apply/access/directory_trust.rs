@@ -3,11 +3,12 @@
 
 use super::{accounts, rows, sessions};
 use crate::apply::work::{ApplyContext, Decided};
-use crate::command::{ChangeDirectory, DirectoryChange, EndProviderSessions, RECOVERY_FROM};
+use crate::command::{ChangeDirectory, DirectoryChange, EndProviderSessions};
 use crate::ids::ScopedId;
 use crate::outcome::Outcome;
 use crate::record::{Directory, DirectoryTrust, EntryContent};
 use crate::space::Space;
+use crate::version_gates::RECOVERY_FROM;
 use crate::{keys, query};
 
 pub(in crate::apply) fn change_directory(

@@ -15,15 +15,15 @@ use super::version;
 use super::work::truncated;
 use crate::command::maintenance::ChangeClock;
 use crate::command::{
-    ChangeAccess, ChangeLifecycle, Command, Entitlement, Extension, IDENTITY_FROM, LinkChange,
-    MoveStep, Origin, StartJob,
+    ChangeAccess, ChangeLifecycle, Command, Entitlement, Extension, LinkChange, MoveStep, Origin,
+    StartJob,
 };
 use crate::description::{AuditName, OPERATION_DETAIL};
 use crate::outcome::Outcome;
 use crate::record::{AuditDetail, AuditMark, DocumentAction};
 use crate::rejection::Verdict;
 use crate::space::ReadError;
-use crate::version_gates::DESCRIPTIONS_FROM;
+use crate::version_gates::{DESCRIPTIONS_FROM, IDENTITY_FROM};
 
 /// The name of the detail that holds a formation's policy.
 const POLICY: &str = "enrollment_policy";

@@ -6,17 +6,14 @@ pub(super) mod past;
 
 use super::version;
 use super::work::{ApplyContext, Decided, reject};
-use crate::codec;
-use crate::command::POLICIES_FROM;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
-use crate::keys;
-use crate::query;
 use crate::query::recovery::erased_document;
 use crate::query::restore::restore_state;
 use crate::record::{ALTERNATIVES_MAX, Arrival, Deletion, Divergence, Document, StoredChange};
 use crate::rejection::Message;
 use crate::space::{Reader, Space};
-use crate::version_gates::{DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM, REVIVED_FROM};
+use crate::version_gates::{DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM, POLICIES_FROM, REVIVED_FROM};
+use crate::{codec, keys, query};
 
 /// The contents of a [`crate::command::EventBody::Extension`].
 pub(super) struct Extension {

@@ -6,12 +6,11 @@
 
 use super::{FormationScope, request_rows};
 use crate::apply::work::ApplyContext;
-use crate::command::RECOVERY_FROM;
 use crate::ids::PublicKey;
-use crate::keys;
-use crate::query;
 use crate::record::{CERTIFICATE_RETENTION_MS, Certificate, Due, EnrollmentCounters};
 use crate::space::{ReadError, Reader, Space};
+use crate::version_gates::RECOVERY_FROM;
+use crate::{keys, query};
 
 /// Maximum number of certificates, and of requests, that one command purges. A command adds at most one, so
 /// a backlog shrinks. Expiration has no such limit, because quotas must be exact; the quota itself bounds

@@ -6,17 +6,17 @@ use super::{
 };
 use crate::apply::access::{check_attestation, consume_credential};
 use crate::apply::work::{ApplyContext, Decided, reject, truncated};
-use crate::command::{Entitlement, IssueCertificate, RECOVERY_FROM, SignedCertificate};
+use crate::command::{Entitlement, IssueCertificate, SignedCertificate};
 use crate::ids::{Hash32, MeshNodeId, OrgId, PublicKey, TokenId};
-use crate::keys;
 use crate::outcome::Outcome;
-use crate::query;
 use crate::record::{
     AdmissionBasis, Certificate, EnrollmentCounters, EnrollmentMinute, EnrollmentPolicy, Formation,
     Revocation, permission,
 };
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::RECOVERY_FROM;
+use crate::{keys, query};
 
 const MINUTE_MS: u64 = 60_000;
 const MINUTES_PER_HOUR: u64 = 60;

@@ -9,7 +9,7 @@ use super::{
     FormationScope, active_formation, check_identity, check_node_id, check_reason, deadlines,
 };
 use crate::apply::work::{ApplyContext, Decided, reject};
-use crate::command::{DenyEnrollment, RECOVERY_FROM, ReopenEnrollment, RequestEnrollment};
+use crate::command::{DenyEnrollment, ReopenEnrollment, RequestEnrollment};
 use crate::ids::PublicKey;
 use crate::outcome::Outcome;
 use crate::query;
@@ -18,6 +18,7 @@ use crate::record::{
     REQUEST_RETENTION_MS, REQUESTS_PER_FORMATION_MAX, REQUESTS_PER_SOURCE_MAX, keyless_subject,
 };
 use crate::rejection::Message;
+use crate::version_gates::RECOVERY_FROM;
 
 /// Records a mesh node's request. Repeating a pending or denied request is a no-op.
 pub(in crate::apply) fn request(

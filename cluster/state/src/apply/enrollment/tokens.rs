@@ -3,15 +3,14 @@
 use super::{FormationScope, deadlines};
 use crate::apply::access::accountable;
 use crate::apply::work::{ApplyContext, Decided, echo, found, reject, truncated};
-use crate::codec;
-use crate::command::{CreateToken, DeleteToken, RECOVERY_FROM, RevokeToken};
+use crate::command::{CreateToken, DeleteToken, RevokeToken};
 use crate::ids::{OrgId, TokenId};
-use crate::keys;
 use crate::outcome::Outcome;
-use crate::query;
 use crate::record::{EnrollmentToken, TOKEN_LABEL_BYTES_MAX, TOKENS_PER_FORMATION_MAX, permission};
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::RECOVERY_FROM;
+use crate::{codec, keys, query};
 
 /// Creates a token.
 pub(in crate::apply) fn create_token(

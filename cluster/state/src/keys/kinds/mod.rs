@@ -166,9 +166,6 @@ impl Owner {
 
 impl Space {
     /// Returns the name of a row's kind, or this key space's if the kind is unknown.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn row_kind(self, key: &[u8]) -> &'static str {
         RowKind::of(self, key).map_or_else(|| self.name(), |kind| kind.name)
     }

@@ -4,6 +4,7 @@ use peat_gateway_state::command::*;
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::*;
+use peat_gateway_state::version_gates::IDENTITY_FROM;
 use peat_gateway_state::{Command, Space, query};
 
 use super::{HOUR_MS, certificate, enroll, set_quotas};

@@ -2,6 +2,7 @@
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::record::*;
+use peat_gateway_state::version_gates::FIRST_VERSION;
 
 use super::Samples;
 use crate::support::Cluster;

@@ -1,13 +1,12 @@
 //! Golden bytes of the records and commands of links.
 
 use peat_gateway_state::Command;
-use peat_gateway_state::command::{ChangeLinks, Extension, Fence, LinkChange, ReportLinks};
-use peat_gateway_state::ids::{MeshNodeId, PublicKey};
-use peat_gateway_state::internal::{
-    ChangeClock, ChangeFormationSettings, ChangeSecuritySettings, ClockJump, ContinueDeletion,
-    PendingDeletion,
+use peat_gateway_state::command::{
+    ChangeClock, ChangeFormationSettings, ChangeLinks, ChangeSecuritySettings, ClockJump,
+    ContinueDeletion, Extension, Fence, LinkChange, ReportLinks,
 };
-use peat_gateway_state::record::{DeviceLinkSettings, LinkReport, LinkSettings};
+use peat_gateway_state::ids::{MeshNodeId, PublicKey};
+use peat_gateway_state::record::{DeviceLinkSettings, LinkReport, LinkSettings, PendingDeletion};
 
 use super::Samples;
 use crate::support::make::{app, org};

@@ -2,8 +2,7 @@
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
-use peat_gateway_state::internal::{FormerKey, FormerKeys, KeyChange};
-use peat_gateway_state::record::*;
+use peat_gateway_state::record::{FormerKey, FormerKeys, KeyChange, *};
 
 use super::Samples;
 use crate::support::make::{self, app, doc, org};

@@ -2,7 +2,6 @@
 
 use peat_gateway_state::codec;
 use peat_gateway_state::command::*;
-use peat_gateway_state::internal::*;
 use peat_gateway_state::record::*;
 
 use super::{Samples, enrollment};

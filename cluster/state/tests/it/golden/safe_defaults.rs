@@ -1,8 +1,7 @@
 //! Golden bytes of the records and fields of cluster version 12.
 
 use peat_gateway_state::command::*;
-use peat_gateway_state::internal::RecoveryLog;
-use peat_gateway_state::record::*;
+use peat_gateway_state::record::{RecoveryLog, *};
 
 use super::Samples;
 use crate::support::enroll;

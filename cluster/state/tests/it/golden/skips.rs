@@ -2,11 +2,10 @@
 
 use peat_gateway_state::codec::encode;
 use peat_gateway_state::command::*;
-use peat_gateway_state::internal::{
+use peat_gateway_state::record::{
     DeletedDestination, DeletedSink, DeliveryPeriod, DeliveryPeriods, KnownDifferences,
-    SinkLocation, WithheldContent,
+    SinkLocation, WithheldContent, *,
 };
-use peat_gateway_state::record::*;
 
 use super::{Samples, filter};
 use crate::support::make::{app, doc, org, sink_id};

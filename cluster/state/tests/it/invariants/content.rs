@@ -6,6 +6,7 @@ use peat_gateway_state::command::*;
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::*;
 use peat_gateway_state::space::Space;
+use peat_gateway_state::version_gates::POLICIES_FROM;
 use peat_gateway_state::{Command, codec, keys, query};
 
 use crate::support::Rows;

@@ -3,6 +3,7 @@
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::record::*;
+use peat_gateway_state::version_gates::FIRST_VERSION;
 use peat_gateway_state::{Command, Envelope, VERSION, query};
 use proptest::prelude::*;
 

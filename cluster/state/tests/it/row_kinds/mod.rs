@@ -5,7 +5,8 @@ mod samples;
 
 use std::collections::BTreeSet;
 
-use peat_gateway_state::internal::{Bound, Owner, Removal, RowKind, deleting_organizations};
+use peat_gateway_state::keys::{Bound, Owner, Removal, RowKind};
+use peat_gateway_state::query::deleting_organizations;
 use peat_gateway_state::record::AuditMark;
 use peat_gateway_state::{Space, keys, query};
 

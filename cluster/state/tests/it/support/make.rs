@@ -1,10 +1,10 @@
 //! Short constructors for commands.
 
-use peat_gateway_state::Command;
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, NodeId, OrgId, SinkId};
 use peat_gateway_state::record::*;
-use peat_gateway_state::{Space, keys};
+use peat_gateway_state::version_gates::FIRST_VERSION;
+use peat_gateway_state::{Command, Space, keys};
 use sha2::{Digest, Sha256};
 
 pub(crate) fn org(id: &str) -> OrgId {

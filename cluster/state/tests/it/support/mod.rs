@@ -3,12 +3,11 @@
 pub(crate) mod enroll;
 pub(crate) mod make;
 
-use peat_gateway_state::apply::ApplyError;
-use peat_gateway_state::apply::Overlay;
+pub(crate) use peat_gateway_state::MemoryRows as Rows;
+use peat_gateway_state::apply::{ApplyError, Overlay};
 use peat_gateway_state::command::{ClaimEpoch, Fence, InitializeCluster};
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{Epoch, NodeId};
-pub(crate) use peat_gateway_state::internal::MemoryRows as Rows;
 use peat_gateway_state::record::{AuditEntry, ClusterSettings, OrganizationRow};
 use peat_gateway_state::space::Space;
 use peat_gateway_state::{

@@ -5,8 +5,7 @@ mod trust;
 mod writing;
 
 use peat_gateway_scim::{Attributes, Query, ResourceType};
-use peat_gateway_service::internal::expiry_time;
-use peat_gateway_service::internal::{has_moved, organization_moved};
+use peat_gateway_service::{expiry_time, has_moved, organization_moved};
 use peat_gateway_state::command::ChangeLifecycle;
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Directory, EntryKind, Provider};

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_identity::certificate::{Checker, CrlBudget, CrlStatus, CrlStore, ImportedCrl};

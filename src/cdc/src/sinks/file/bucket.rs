@@ -5,7 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use object_store::path::Path;
 use peat_gateway_api_types::{S3Options, SinkOptions};
-use peat_gateway_s3::internal::{self as s3, Cause};
+use peat_gateway_s3 as s3;
+use peat_gateway_s3::Cause;
 use serde_json::json;
 
 use super::config::{self, DEFAULT_REGION};

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 pub(crate) use peat_gateway_api_types::FileSink;
 use peat_gateway_api_types::{S3Encryption, S3Options, SinkOptions};
 use peat_gateway_host::saved_text::trim;
-use peat_gateway_net::internal::s3_fips_url;
-use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
+use peat_gateway_net::s3_fips_url;
 use peat_gateway_state::ids::AppId;
+use peat_gateway_state::version_gates::{DELIVERY_FROM, FIRST_VERSION};
 
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::invalid::{check_range, check_region};

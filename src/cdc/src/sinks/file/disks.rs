@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use peat_gateway_crypto::internal::{random, sha256};
+use peat_gateway_crypto::{random, sha256};
 use peat_gateway_state::command::RepairFrom;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;

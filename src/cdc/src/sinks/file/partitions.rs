@@ -17,7 +17,7 @@ use flate2::write::GzEncoder;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
 use peat_gateway_api_types::{FileSink, Partitioning, SinkOptions};
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use time::OffsetDateTime;
 

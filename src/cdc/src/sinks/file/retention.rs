@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use peat_gateway_cluster::{Consistency, Handle};
-use peat_gateway_host::internal::block_on;
-use peat_gateway_state::internal::is_held;
+use peat_gateway_host::blocking::block_on;
+use peat_gateway_state::query::is_held;
 use peat_gateway_state::record::Sink;
 use peat_gateway_state::{Reader, query};
 

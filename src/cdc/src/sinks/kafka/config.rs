@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 pub(crate) use peat_gateway_api_types::{KafkaSink, SaslMechanism};
 use peat_gateway_config::addresses::{check_brokers, listed};
 use peat_gateway_host::saved_text::trim;
-use peat_gateway_state::command::{COVERAGE_FROM, DELIVERY_FROM, IMAGES_FROM};
 use peat_gateway_state::ids::NAME_BYTES_MAX;
+use peat_gateway_state::version_gates::{COVERAGE_FROM, DELIVERY_FROM, IMAGES_FROM};
 
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::{Invalid, Kind, NodeSettings, Server};

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use peat_gateway_api_types::NatsOptions;
 pub(crate) use peat_gateway_api_types::NatsSink;
 use peat_gateway_host::saved_text::trim;
-use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
 use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
+use peat_gateway_state::version_gates::{DELIVERY_FROM, FIRST_VERSION};
 
 use super::creds_file;
 use crate::sinks::credentials::{SecretText, SinkCredentials, check_token};

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use peat_gateway_host::internal::summarize;
+use peat_gateway_host::redaction::summarize;
 
 use crate::sinks::Failure;
 

@@ -2,7 +2,7 @@
 
 use async_nats::Client;
 use async_nats::jetstream::Context;
-use peat_gateway_crypto::internal::tls;
+use peat_gateway_crypto::tls;
 
 use super::NatsSink;
 use super::connection::{self, Connection};
@@ -59,9 +59,6 @@ impl NatsConnection {
     }
 
     /// Describes an error of the client library without the server's own text, which must not be logged.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn summarize(error: &dyn std::fmt::Display) -> String {
         super::errors::summary(error)
     }

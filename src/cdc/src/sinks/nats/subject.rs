@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_state::ids::{AppId, DocumentKey};
 
 use super::target::Target;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 pub(crate) use peat_gateway_api_types::PostgresSink;
 use peat_gateway_host::loopback::is_loopback_host;
 use peat_gateway_host::saved_text::trim;
-use peat_gateway_state::command::DELIVERY_FROM;
 use peat_gateway_state::record::SinkKind;
+use peat_gateway_state::version_gates::DELIVERY_FROM;
 
 use super::connection_string::ConnectionString;
 use super::parameters::{Parameters, SslMode};

@@ -11,8 +11,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_crypto::internal::mode::IS_FIPS;
-use peat_gateway_crypto::internal::tls;
+use peat_gateway_crypto::mode::IS_FIPS;
+use peat_gateway_crypto::tls;
 use peat_gateway_host::causes::chain;
 use peat_gateway_net::guard::{Guard, ResolveError};
 use rustls::version::{TLS12, TLS13};

@@ -1,7 +1,7 @@
 //! Describes the errors of Postgres servers, with and without the server's own text.
 
 use peat_gateway_host::causes::chain;
-use peat_gateway_host::internal::summarize;
+use peat_gateway_host::redaction::summarize;
 use tokio_postgres::Error;
 use tokio_postgres::error::DbError;
 

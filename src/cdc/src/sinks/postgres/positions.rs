@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use serde_json::json;
 
 use super::sql::{Sql, column};

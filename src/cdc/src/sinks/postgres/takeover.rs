@@ -8,7 +8,7 @@
 //! than its documents. Those rows keep a sequence that is above the backup's and below every new one. So a snapshot
 //! doesn't roll them back, and the next change from a device overwrites them.
 
-use peat_gateway_state::internal::raised_at_least;
+use peat_gateway_state::record::raised_at_least;
 
 use super::positions::{self, Key};
 use super::sql::{Sql, column};

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 pub(crate) use peat_gateway_api_types::RedisSink;
 use peat_gateway_host::saved_text::trim;
-use peat_gateway_state::command::{DELIVERY_FROM, REPAIR_FROM};
 use peat_gateway_state::record::{SINK_TEXT_BYTES_MAX, SinkKind};
+use peat_gateway_state::version_gates::{DELIVERY_FROM, REPAIR_FROM};
 
 use super::address::{self, Address};
 use crate::sinks::credentials::SinkCredentials;

@@ -1,6 +1,6 @@
 //! Describes the errors of Redis servers, each with its remedy.
 
-use peat_gateway_host::internal::summarize;
+use peat_gateway_host::redaction::summarize;
 use redis::{ErrorKind, RedisError};
 
 use super::RedisSink;

@@ -1,7 +1,7 @@
 //! Builds the body of a webhook request in each format.
 
 use bytes::Bytes;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_state::ids::OrgId;
 
 use super::config::{WebhookFormat, WebhookSink};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 pub(crate) use peat_gateway_api_types::{WebhookFormat, WebhookSink};
 use peat_gateway_net::public::is_public;
-use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
+use peat_gateway_state::version_gates::{DELIVERY_FROM, FIRST_VERSION};
 
 use super::{headers, signature};
 use crate::sinks::credentials::{SecretText, SinkCredentials, check_token};

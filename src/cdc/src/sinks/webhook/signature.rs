@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_crypto::internal::{mac, random};
+use peat_gateway_crypto::{mac, random};
 use zeroize::Zeroizing;
 
 use crate::sinks::Invalid;

@@ -7,16 +7,14 @@ use std::sync::Mutex;
 
 use peat_gateway_cluster::Changes;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::{
-    COVERAGE_FROM, CoverageUpdate, CursorAdvance, DeadLetterReport, SinkUpdate,
-};
+use peat_gateway_state::command::{CoverageUpdate, CursorAdvance, DeadLetterReport, SinkUpdate};
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId, SinkId};
-use peat_gateway_state::internal::Uptime;
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{
     Coverage, Cursor, DeadLetter, DeadLetterState, Decoding, EventKind, JournalEvent, Relocation,
-    Sink, SinkFilter, SinkHistory, SinkKind, event_id,
+    Sink, SinkFilter, SinkHistory, SinkKind, Uptime, event_id,
 };
+use peat_gateway_state::version_gates::COVERAGE_FROM;
 use peat_gateway_state::{ReadError, Reader, Rejection, RejectionKind};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;

@@ -31,7 +31,7 @@ pub(crate) struct State {
     pub(crate) needs_space: bool,
     /// By how much the cluster's clock is ahead of this machine's, in ms.
     pub(crate) clock_lead_ms: u64,
-    pub(crate) clock_gaps: peat_gateway_state::internal::Uptime,
+    pub(crate) clock_gaps: peat_gateway_state::record::Uptime,
     /// The number of rows above which the journal is considered nearly full.
     pub(crate) rows_max: u64,
     /// How many of the next commits fail.

@@ -3,11 +3,12 @@
 use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 
-use peat_gateway_backup::internal::SideFiles;
-use peat_gateway_crypto::internal::ed25519;
+use peat_gateway_backup::SideFiles;
+use peat_gateway_crypto::ed25519;
 use peat_gateway_keys::stream::{Decryptor, Encryptor, Header};
 use peat_gateway_keys::{KeyError, Keyring};
-use peat_gateway_state::internal::{RecoveryLog as Content, expected_log};
+use peat_gateway_state::query::expected_log;
+use peat_gateway_state::record::RecoveryLog as Content;
 use peat_gateway_state::{ReadError, Reader, codec, query};
 
 use crate::{Error, Kind};

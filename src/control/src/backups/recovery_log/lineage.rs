@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_state::internal::{ExpectedLog, RecoveryLog as Content, Sighting};
+use peat_gateway_state::record::{ExpectedLog, RecoveryLog as Content, Sighting};
 
 pub(super) type ClusterId = [u8; 16];
 

@@ -3,7 +3,8 @@
 //! A running cluster reads its own log, including the files of nodes that have left. So every way in which a state can
 //! rightly differ from an older file of its own history must be listed here.
 
-use peat_gateway_state::internal::{RecoveryFact, RecoveryRecord, lacks_record};
+use peat_gateway_state::query::lacks_record;
+use peat_gateway_state::record::{RecoveryFact, RecoveryRecord};
 use peat_gateway_state::{ReadError, Reader, query};
 
 use crate::enrollment::BACKDATED_MS;

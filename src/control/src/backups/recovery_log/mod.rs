@@ -26,10 +26,9 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_backup::BackupControl;
 use peat_gateway_cluster::Changes;
-use peat_gateway_host::internal::Diagnosis;
-use peat_gateway_host::problems::ProblemRegistry;
-use peat_gateway_state::command::Extension;
-use peat_gateway_state::internal::{ChangeRecovery, is_held, restore_state};
+use peat_gateway_host::problems::{Diagnosis, ProblemRegistry};
+use peat_gateway_state::command::{ChangeRecovery, Extension};
+use peat_gateway_state::query::{is_held, restore_state};
 use peat_gateway_state::{Actor, Envelope};
 use tokio::sync::watch;
 use tokio::time::{sleep, sleep_until, timeout, timeout_at};
@@ -41,9 +40,6 @@ use self::scan::Scanner;
 use self::write::{Destination, Writer};
 use crate::Error;
 use crate::store::Store;
-
-/// The name by which existing log filters select this module.
-const LOG_TARGET: &str = "peat_gateway_control::recovery_log";
 
 /// Interval between two scans of a directory, and delay before a failed attempt is repeated.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -178,7 +174,7 @@ impl Follower {
                 }
                 // The node isn't ready either, and says why.
                 Err(error) => {
-                    tracing::debug!(target: LOG_TARGET, %error, "failed to replay the recovery log; retrying");
+                    tracing::debug!(%error, "failed to replay the recovery log; retrying");
                     wait_for_leader(&store).await;
                 }
             }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_state::Actor;
-use peat_gateway_state::internal::RecoveryRecord;
+use peat_gateway_state::record::RecoveryRecord;
 
 use super::file;
 use super::lineage::{ClusterId, Relation};

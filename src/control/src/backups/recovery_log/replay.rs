@@ -5,12 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use peat_gateway_host::internal::Diagnosis;
-use peat_gateway_state::command::Extension;
-use peat_gateway_state::internal::{
-    APPROVED_FORMS_FROM, ChangeRecovery, ChangeSecuritySettings, LINEAGE_FROM, RECOVERY_LOG_FROM,
-    REQUIRE_FIPS, RecoveryFact, RecoveryLog as Content, RecoveryRecord, Sighting,
-};
+use peat_gateway_host::problems::Diagnosis;
+use peat_gateway_state::command::{ChangeRecovery, ChangeSecuritySettings, Extension};
+use peat_gateway_state::query::REQUIRE_FIPS;
+use peat_gateway_state::record::{RecoveryFact, RecoveryLog as Content, RecoveryRecord, Sighting};
+use peat_gateway_state::version_gates::{APPROVED_FORMS_FROM, LINEAGE_FROM, RECOVERY_LOG_FROM};
 use peat_gateway_state::{Actor, Envelope, Reader, query};
 
 use super::lineage::ClusterId;

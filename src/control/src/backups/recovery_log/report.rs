@@ -2,10 +2,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use peat_gateway_host::internal::{Diagnosis, kinds};
-use peat_gateway_host::problems::ProblemRegistry;
-
-use super::LOG_TARGET;
+use peat_gateway_host::problems::{Diagnosis, ProblemKind, ProblemRegistry};
 
 pub(super) struct Reporter {
     problems: ProblemRegistry,
@@ -35,10 +32,10 @@ impl Reporter {
         {
             problem.cause = format!("{}; {}", write.cause, problem.cause);
         }
-        if self.problems.diagnose(kinds::RECOVERY_LOG, problem.clone())
+        if self.problems.diagnose(ProblemKind::RECOVERY_LOG, problem.clone())
             && let Some(problem) = problem
         {
-            tracing::error!(target: LOG_TARGET, "{problem}");
+            tracing::error!("{problem}");
         }
     }
 }

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_backup::internal::{SideFile, SideFiles};
-use peat_gateway_state::internal::RecoveryLog as Content;
+use peat_gateway_backup::{SideFile, SideFiles};
+use peat_gateway_state::record::RecoveryLog as Content;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 

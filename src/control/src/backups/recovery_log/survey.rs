@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use peat_gateway_host::internal::Diagnosis;
-use peat_gateway_state::internal::{
-    ExpectedLog, RecoveryLog as Content, RestoreState, expected_log, is_held, predecessors,
-    recovery_destinations, requires_fips, restore_state,
+use peat_gateway_host::problems::Diagnosis;
+use peat_gateway_state::query::{
+    expected_log, is_held, predecessors, recovery_destinations, requires_fips, restore_state,
 };
+use peat_gateway_state::record::{ExpectedLog, RecoveryLog as Content, RestoreState};
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::file::{self, Horizon, REWRITE_INTERVAL_MS};

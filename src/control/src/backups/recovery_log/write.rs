@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use peat_gateway_backup::internal::SideFile;
-use peat_gateway_crypto::internal::sha256;
-use peat_gateway_state::internal::{
-    ChangeRecovery, RECOVERY_LOG_FROM, RecoveryFact, RecoveryLog as Content, RecoveryRecord,
-    Sighting, is_held, lacks_record, recovery_destinations, recovery_records, requires_fips,
-    restore_state,
+use peat_gateway_backup::SideFile;
+use peat_gateway_crypto::sha256;
+use peat_gateway_state::command::ChangeRecovery;
+use peat_gateway_state::query::{
+    is_held, lacks_record, recovery_destinations, recovery_records, requires_fips, restore_state,
 };
+use peat_gateway_state::record::{RecoveryFact, RecoveryLog as Content, RecoveryRecord, Sighting};
+use peat_gateway_state::version_gates::RECOVERY_LOG_FROM;
 use peat_gateway_state::{Reader, query};
 
 use super::file::{self, Horizon, REWRITE_INTERVAL_MS};
@@ -17,9 +18,6 @@ use super::missing::{Source, is_missing};
 use super::{propose, survey};
 use crate::Error;
 use crate::audit::Checkpoints;
-
-/// The name by which existing log filters select this module.
-const LOG_TARGET: &str = "peat_gateway_control::recovery_log::write";
 
 /// Maximum number of other clusters that a file names. A new one evicts the oldest.
 const SIGHTINGS_MAX: usize = 64;
@@ -215,7 +213,7 @@ impl Writer {
             let digest = format!("{:.16}", hex::encode(sha256::digest(&sealed)));
             self.store(file::name(prefix, cluster_id, &digest), sealed).await?;
         }
-        tracing::warn!(target: LOG_TARGET, %reason, "replacing this node's unreadable recovery log");
+        tracing::warn!(%reason, "replacing this node's unreadable recovery log");
         Ok(None)
     }
 }

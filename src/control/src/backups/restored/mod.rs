@@ -12,7 +12,7 @@ use peat_gateway_api_types::ReleaseEffect;
 use peat_gateway_api_types::query::ReleaseQuery;
 use peat_gateway_cdc::sinks::{Kind as _, Settings};
 use peat_gateway_state::ids::{AppId, OrgId};
-use peat_gateway_state::internal::{
+use peat_gateway_state::query::{
     all_formations, is_held, reopened_rotations, restore_state, unconfirmed_certificates,
 };
 use peat_gateway_state::record::{ClusterOrigin, EnrollmentPolicy, Formation, Sink};
@@ -69,9 +69,6 @@ impl Restore {
     }
 
     /// Opens the recovery log at this node's destination of backups. Without one, it only replays what others have written.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub fn open_recovery_log(&self, destination: Option<PathBuf>) -> RecoveryLog {
         RecoveryLog::open(self.replayer.clone(), destination)
     }

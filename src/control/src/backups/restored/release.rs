@@ -2,9 +2,10 @@
 
 use peat_gateway_api_types::RecoveryLogView;
 use peat_gateway_api_types::query::ReleaseQuery;
-use peat_gateway_host::internal::Diagnosis;
-use peat_gateway_state::command::{Extension, RELEASE_FROM, UpdateSettings};
-use peat_gateway_state::internal::{ChangeRecovery, is_held, restore_state};
+use peat_gateway_host::problems::Diagnosis;
+use peat_gateway_state::command::{ChangeRecovery, Extension, UpdateSettings};
+use peat_gateway_state::query::{is_held, restore_state};
+use peat_gateway_state::version_gates::RELEASE_FROM;
 use peat_gateway_state::{Command, VERSION};
 
 use super::Restore;
@@ -12,8 +13,6 @@ use crate::access::{Operation, Resource, authorize};
 use crate::backups::recovery_log::Purpose;
 use crate::{Call, Error, Kind, Reply};
 
-/// Internal: not part of the API.
-#[doc(hidden)]
 impl Restore {
     /// Replays the recovery log once more, and releases the cluster. Idempotent.
     ///

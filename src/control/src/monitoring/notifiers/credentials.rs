@@ -9,9 +9,6 @@ impl Notifiers {
     ///
     /// # Errors
     /// `not_found`; `key_provider_unavailable`, because the names are encrypted along with the values.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
     pub async fn credential_names(
         &self,
         call: &Call,

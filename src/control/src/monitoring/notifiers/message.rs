@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use peat_gateway_cdc::internal::Message;
+use peat_gateway_cdc::Message;
 use peat_gateway_cdc::sinks::Delivery;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};

@@ -23,8 +23,8 @@ use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::{chain_name, chain_target};
 use peat_gateway_state::command::{Extension, SetNotifier};
+use peat_gateway_state::description::AuditName;
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::internal::AuditName;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{
     AuditAction, Notifier, NotifierFormat, NotifierSettings, SealedSecret,

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_cdc::internal::Outbox;
+use peat_gateway_cdc::Outbox;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::{Activation, Periodic};
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{Extension, NotifierUpdate, ReportNotifier};
-use peat_gateway_state::internal::PROBLEM_ENDINGS_FROM;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{NotifiedProblem, Notifier};
+use peat_gateway_state::version_gates::PROBLEM_ENDINGS_FROM;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -21,9 +21,6 @@ use super::message::{self, Part};
 use super::tracker::Tracker;
 use crate::monitoring::problems::{self, Entry};
 use crate::organizations::moves::is_moving;
-
-/// The name by which existing log filters select this module.
-const LOG_TARGET: &str = "peat_gateway_control::notifiers::sender";
 
 /// Interval between two collections. A notifier makes at most one attempt after each.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -127,7 +124,7 @@ impl Sender {
             let failure = self.step(&current).await.err();
             is_stale = failure.is_some();
             if let Some(error) = failure {
-                tracing::debug!(target: LOG_TARGET, %error, notifier = self.notifier.name, "failed to record a notifier's progress");
+                tracing::debug!(%error, notifier = self.notifier.name, "failed to record a notifier's progress");
             }
         }
     }
@@ -161,7 +158,6 @@ impl Sender {
             if dropped > 0 {
                 let notifier = &self.notifier.name;
                 tracing::warn!(
-                    target: LOG_TARGET,
                     notifier,
                     dropped,
                     "the webhook accepts other messages, but not those about some problems"
@@ -174,7 +170,6 @@ impl Sender {
             return Ok(());
         }
         tracing::warn!(
-            target: LOG_TARGET,
             error = failure,
             notifier = self.notifier.name,
             "failed to send a notification; retrying"

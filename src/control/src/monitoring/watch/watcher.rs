@@ -16,9 +16,6 @@ use crate::monitoring::flow::Flow;
 use crate::requests::scope::Scope;
 use crate::{Call, Error, Kind};
 
-/// The name by which existing log filters select this module.
-const LOG_TARGET: &str = "peat_gateway_control::watch::watcher";
-
 /// Interval between flow messages.
 const FLOW_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between polls of the members' status.
@@ -62,7 +59,7 @@ impl Watcher {
             ended = self.send_cluster(&sender), if self.topics.contains(&Topic::Cluster) => ended,
         };
         if let Err(error) = ended {
-            tracing::debug!(target: LOG_TARGET, %error, "a watch ended");
+            tracing::debug!(%error, "a watch ended");
         }
         drop(sender);
         sleep(LINGER).await;

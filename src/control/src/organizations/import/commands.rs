@@ -5,7 +5,7 @@ use peat_gateway_api_types::{
     ImportedRule, ImportedToken, Rights, RuleCondition,
 };
 use peat_gateway_config::Secret;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::Command;
 use peat_gateway_state::command::{

@@ -14,10 +14,11 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::apply::Overlay;
-use peat_gateway_state::command::{IMPORT_FROM, ImportAudit};
+use peat_gateway_state::command::ImportAudit;
 use peat_gateway_state::ids::{OrgId, ScopedId, SinkId, TokenId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{AdmissionRule, ImportKey, ImportSource, Provider};
+use peat_gateway_state::version_gates::IMPORT_FROM;
 use peat_gateway_state::{Command, EntryPosition, Envelope, Outcome, Reader, apply, codec, query};
 
 use crate::access::{Operation, Resource, authorize};

@@ -9,9 +9,8 @@ use automerge::transaction::Transactable as _;
 use automerge::{AutoCommit, ROOT};
 use peat_gateway_api_types::QueryResult;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
-use peat_gateway_state::internal::MemoryRows;
 use peat_gateway_state::record::{ChangeRow, Document};
-use peat_gateway_state::{Space, codec, keys};
+use peat_gateway_state::{MemoryRows, Space, codec, keys};
 use serde_json::{Value, json};
 
 use super::*;

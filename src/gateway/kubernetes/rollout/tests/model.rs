@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::{MembershipView, NodeStatus, Role};
-use peat_gateway_control::status::ClusterStatus;
+use peat_gateway_control::cluster::status::ClusterStatus;
 use peat_gateway_state::ids::NodeId;
 use serde_json::{Value, json};
 

@@ -9,7 +9,7 @@
 
 use std::io;
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use serde::{Deserialize, Serialize};
 
 use super::Blob;

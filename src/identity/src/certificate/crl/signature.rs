@@ -1,8 +1,7 @@
 //! Verifies a signature over content that is too large to hold in memory.
 
-use peat_gateway_crypto::internal::signature::{
-    Hash, PublicKey, RsaPadding, Scheme, StreamedMessage,
-};
+use peat_gateway_crypto::signature::{Hash, RsaPadding};
+use peat_gateway_crypto::streamed_signature::{PublicKey, Scheme, StreamedMessage};
 use rustls::pki_types::alg_id;
 use x509_cert::der::Encode;
 

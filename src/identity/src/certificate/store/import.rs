@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 

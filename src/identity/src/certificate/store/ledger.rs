@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use serde::{Deserialize, Serialize};
 
 use crate::certificate::x509::ParsedCertificate;

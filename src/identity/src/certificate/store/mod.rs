@@ -21,7 +21,7 @@ pub(super) use download::{Downloader, SourceState};
 pub use import::ImportedCrl;
 pub use ledger::Ledger;
 pub(super) use ledger::PERMANENT;
-use peat_gateway_crypto::internal::sha256;
+use peat_gateway_crypto::sha256;
 use tokio::sync::mpsc;
 
 use self::download::Source;

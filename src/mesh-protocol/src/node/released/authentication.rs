@@ -5,7 +5,7 @@ use std::error::Error;
 use std::io;
 
 use iroh::endpoint::Connection;
-use peat_gateway_crypto::internal::random;
+use peat_gateway_crypto::random;
 use tokio::time::timeout;
 
 use crate::dialect::Dialect;

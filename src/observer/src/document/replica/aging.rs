@@ -8,8 +8,8 @@
 use std::collections::HashSet;
 
 use automerge::{Change, ChangeHash};
-use peat_gateway_materialized::internal::chunks::{self, ChunkError};
-use peat_gateway_materialized::{Document, State};
+use peat_gateway_materialized::untrusted::ChunkError;
+use peat_gateway_materialized::{Document, State, untrusted as chunks};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::space::ReadError;
 

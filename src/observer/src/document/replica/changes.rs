@@ -2,7 +2,7 @@
 
 use automerge::{Change, PatchLog};
 use peat_gateway_materialized::State;
-use peat_gateway_materialized::internal::chunks::{ChunkError, check_patches_size};
+use peat_gateway_materialized::untrusted::{ChunkError, check_patches_size};
 use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 
 use super::Replica;

@@ -1,8 +1,7 @@
 //! Merges a version that a device holds into a replica, or replaces one history with another.
 
 use automerge::{Change, ChangeHash};
-use peat_gateway_materialized::internal::chunks;
-use peat_gateway_materialized::{LONG_HISTORY_CHANGES, SavedDocument, State};
+use peat_gateway_materialized::{LONG_HISTORY_CHANGES, SavedDocument, State, untrusted as chunks};
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::Hash32;
 

@@ -9,9 +9,8 @@ use std::collections::HashSet;
 
 use automerge::sync::{BloomFilter, Have};
 use automerge::{Automerge, ChangeHash};
-use peat_gateway_control::internal::Content;
-use peat_gateway_materialized::internal::chunks;
-use peat_gateway_materialized::{Document, State};
+use peat_gateway_control::documents::version_fields::Content;
+use peat_gateway_materialized::{Document, State, untrusted as chunks};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{Deletion, DeletionReason, Divergence};
 

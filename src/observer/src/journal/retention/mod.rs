@@ -27,10 +27,10 @@ use futures_util::stream::FuturesUnordered;
 use peat_gateway_cluster::Changes;
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::CHECKPOINTS_FROM;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 use peat_gateway_state::record::HistoryRetention;
+use peat_gateway_state::version_gates::CHECKPOINTS_FROM;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use peat_gateway_materialized::LONG_HISTORY_CHANGES;
 use peat_gateway_state::command::{PurgeReplacedChanges, ReportHistoryUsage};
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::internal::limits_versions;
 use peat_gateway_state::keys::{self, KeyRange};
+use peat_gateway_state::query::limits_versions;
 use peat_gateway_state::record::{Document, HistoryRetention, HistoryUsage};
 use peat_gateway_state::{Command, Reader, Space, query};
 
@@ -372,7 +372,7 @@ fn read_page(view: &dyn Reader, org: &OrgId, range: KeyRange) -> Result<Page, Ma
     let mut apps: Vec<_> = page.iter().map(|(target, _)| target.app.clone()).collect();
     apps.dedup();
     for app in apps {
-        if peat_gateway_state::internal::is_being_deleted(view, org, Some(&app))? {
+        if query::is_being_deleted(view, org, Some(&app))? {
             page.retain(|(target, _)| target.app != app);
         }
     }

@@ -6,8 +6,8 @@ use automerge::Change;
 use peat_gateway_materialized::{self as materialized, changes_of};
 use peat_gateway_state::command::{HISTORY_ROWS_MAX, TrimHistory, TrimmedBase};
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::internal::RETENTION_FROM;
 use peat_gateway_state::record::Document;
+use peat_gateway_state::version_gates::RETENTION_FROM;
 use peat_gateway_state::{Command, Reader, query};
 
 use super::worker::Worker;

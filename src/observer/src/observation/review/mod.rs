@@ -16,11 +16,15 @@ mod uptime;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use peat_gateway_state::command::RecordUptime;
 use peat_gateway_state::ids::{DocumentKey, Hash32};
-use peat_gateway_state::internal::{RecordUptime, UPTIME_FROM, Uptime, restore_state, uptime};
 use peat_gateway_state::query;
-use peat_gateway_state::record::{Deletion, DeletionReason, Divergence, Document, DocumentAction};
+use peat_gateway_state::query::{restore_state, uptime};
+use peat_gateway_state::record::{
+    Deletion, DeletionReason, Divergence, Document, DocumentAction, Uptime,
+};
 use peat_gateway_state::space::ReadError;
+use peat_gateway_state::version_gates::UPTIME_FROM;
 
 use super::Observation;
 use super::versions::{TOMBSTONE_CONTENT, VersionError};

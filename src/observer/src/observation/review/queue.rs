@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::LazyLock;
 
 use memchr::memmem::Finder;
-use peat_gateway_control::internal::DELETED;
+use peat_gateway_control::documents::version_fields::DELETED;
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{DocumentKey, Hash32};
 use peat_gateway_state::record::{

@@ -1,6 +1,6 @@
 //! Tracks when a formation is observed, because only that time counts toward an expiry or an absence. (ADR 0062)
 
-use peat_gateway_state::internal::Uptime;
+use peat_gateway_state::record::Uptime;
 
 use crate::device::RECONNECT_TIME;
 

@@ -5,7 +5,7 @@ mod deferred;
 use std::time::Instant;
 
 use automerge::ChangeHash;
-use peat_gateway_materialized::internal::chunks;
+use peat_gateway_materialized::untrusted as chunks;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use peat_gateway_mesh::tombstone::Tombstone;
-use peat_gateway_state::command::{NewEvent, POLICIES_FROM};
+use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 use peat_gateway_state::record::{Deletion, DeletionReason};
 use peat_gateway_state::space::ReadError;
+use peat_gateway_state::version_gates::POLICIES_FROM;
 
 use super::{EXTENSIONS_VERSION, Origin, Transport, VersionError, Waited};
 use crate::device::Pending;

@@ -6,10 +6,9 @@
 
 use std::cmp::Ordering;
 
-use peat_gateway_control::internal::Content;
+use peat_gateway_control::documents::version_fields::Content;
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::internal::ErasedDocument;
-use peat_gateway_state::record::DeletionReason;
+use peat_gateway_state::record::{DeletionReason, ErasedDocument};
 use peat_gateway_state::space::ReadError;
 
 use super::{Origin, VersionError};

@@ -1,7 +1,7 @@
 //! Carries what is known about a device's documents over to its next key. (ADR 0072)
 
 use peat_gateway_state::ids::PublicKey;
-use peat_gateway_state::internal::all_former_keys;
+use peat_gateway_state::query::all_former_keys;
 use peat_gateway_state::space::ReadError;
 
 use crate::device::Identities;

@@ -18,10 +18,10 @@ mod undecided;
 mod unrelated;
 
 use automerge::{Change, ChangeHash};
-use peat_gateway_state::command::DIVERGENCE_FROM;
 use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 use peat_gateway_state::record::{ALTERNATIVES_MAX, Alternative, DeletionReason, Divergence};
 use peat_gateway_state::space::ReadError;
+use peat_gateway_state::version_gates::DIVERGENCE_FROM;
 
 use super::Observation;
 use crate::document::event;

@@ -2,12 +2,13 @@
 
 use std::cmp::Ordering;
 
-use peat_gateway_control::internal::Content;
+use peat_gateway_control::documents::version_fields::Content;
 use peat_gateway_mesh::value_wrapper;
-use peat_gateway_state::command::{DIVERGENCE_FROM, NewEvent};
+use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{Alternative, Divergence};
 use peat_gateway_state::space::ReadError;
+use peat_gateway_state::version_gates::DIVERGENCE_FROM;
 
 use super::undecided::{DECISION_DELAY, UndecidedVersion};
 use super::{Origin, Transport, VersionError, remove_holders};

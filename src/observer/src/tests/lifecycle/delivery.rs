@@ -1,17 +1,17 @@
 //! The organization's sink: how operators change it, and what its worker delivers (rules 4 and 7).
 
-use peat_gateway_cdc::coverage;
-use peat_gateway_cdc::internal::{due_erasures, gap_warnings, sink_warnings, snapshot};
 use peat_gateway_cdc::sinks::Settings;
+use peat_gateway_cdc::{
+    coverage, document_snapshot as snapshot, due_erasures, gap_warnings, sink_warnings,
+};
 use peat_gateway_state::Command;
 use peat_gateway_state::command::{
     CommitCursors, CoverageUpdate, CreateSink, CursorAdvance, Extension, ReportCoverage, UpdateSink,
 };
 use peat_gateway_state::ids::SinkId;
-use peat_gateway_state::internal::WithheldContent;
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
-    Cursor, DeletionReason, Payload, Sink, SinkFilter, SinkKind, SinkStart,
+    Cursor, DeletionReason, Payload, Sink, SinkFilter, SinkKind, SinkStart, WithheldContent,
 };
 
 use super::World;

@@ -23,7 +23,7 @@ mod steps;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use peat_gateway_host::internal::VirtualClock;
+use peat_gateway_host::virtual_clock::VirtualClock;
 use proptest::test_runner::{Config, RngSeed, TestCaseError, TestRunner};
 
 use self::field::Device;

@@ -6,16 +6,14 @@ use std::sync::Arc;
 
 use peat_gateway_api_types::ConfirmationBody;
 use peat_gateway_api_types::query::ReleaseQuery;
-use peat_gateway_control::internal::RecoveryLog;
+use peat_gateway_control::backups::recovery_log::RecoveryLog;
 use peat_gateway_control::memory::Memory;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::apply::restore::Backup;
-use peat_gateway_state::command::{ConfirmStop, Extension, MoveStep};
+use peat_gateway_state::command::{ChangeRecovery, ConfirmStop, Extension, MoveStep};
 use peat_gateway_state::ids::PublicKey;
-use peat_gateway_state::internal::{
-    ChangeRecovery, ErasedDocument, RecoveryFact, RecoveryRecord, erased_document, predecessors,
-    restore_state,
-};
+use peat_gateway_state::query::{erased_document, predecessors, restore_state};
+use peat_gateway_state::record::{ErasedDocument, RecoveryFact, RecoveryRecord};
 use peat_gateway_state::{Command, query};
 
 use super::World;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use peat_gateway_host::internal::VirtualClock;
+use peat_gateway_host::virtual_clock::VirtualClock;
 
 use crate::moment::Moment;
 
