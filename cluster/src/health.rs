@@ -19,58 +19,11 @@ use tokio::sync::watch;
 
 use crate::alarm_kinds::AlarmKind;
 
-/// Some of the kinds of problem that a node reports. Their names are stable.
-///
-/// This enum is exhaustive, so it lacks the kinds that were added after its release. [`Alarm::code`] can name those too.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum AlarmCode {
-    /// A sync of the data directory is stuck. This node neither leads nor campaigns.
-    DiskStalled,
-    /// This node's disk is nearly full.
-    NoSpace,
-    /// So many voters are low on disk space that a quorum could run out. The leader rejects writes.
-    QuorumNoSpace,
-    /// The nodes' states have diverged, and there is no majority to determine the correct one.
-    StateDiffers,
-    /// This node's data is corrupt or has diverged from the majority. It is permanently out of service.
-    Damaged,
-    /// This node's clock is far from the voters' median: it neither leads nor campaigns.
-    ClockWrong,
-}
-
-impl AlarmCode {
-    /// Every variant of this enum.
-    pub const ALL: [AlarmCode; 6] = [
-        AlarmCode::DiskStalled,
-        AlarmCode::NoSpace,
-        AlarmCode::QuorumNoSpace,
-        AlarmCode::StateDiffers,
-        AlarmCode::Damaged,
-        AlarmCode::ClockWrong,
-    ];
-
-    /// Returns the stable name that scripts, metrics and other nodes see.
-    pub const fn name(self) -> &'static str {
-        self.kind().name()
-    }
-
-    const fn kind(self) -> AlarmKind {
-        match self {
-            AlarmCode::DiskStalled => AlarmKind::DiskStalled,
-            AlarmCode::NoSpace => AlarmKind::NoSpace,
-            AlarmCode::QuorumNoSpace => AlarmKind::QuorumNoSpace,
-            AlarmCode::StateDiffers => AlarmKind::StateDiffers,
-            AlarmCode::Damaged => AlarmKind::Damaged,
-            AlarmCode::ClockWrong => AlarmKind::ClockWrong,
-        }
-    }
-}
-
 /// An alarm as reported to operators and other nodes. The code is a string, because another build may
 /// define more codes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alarm {
-    /// The kind of alarm, as returned by [`AlarmCode::name`].
+    /// The kind of alarm, as returned by [`AlarmKind::name`].
     pub code: String,
     /// A human-readable description of the problem and what to do.
     pub detail: String,

@@ -76,7 +76,7 @@ pub use handle::{
     Changes, Committed, Consistency, Handle, Leadership, NodeHealth, NodeStatus, NodeVersions,
     Role, StorageCounts, Upgrade, VersionRaised, View,
 };
-pub use health::{Alarm, AlarmCode};
+pub use health::Alarm;
 pub use membership::{
     Departure, InitialMembers, MembershipChanged, MembershipCommand, MembershipConfig,
     MembershipError, MembershipView,

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use peat_gateway_crypto::ed25519::KeyPair;
 use peat_gateway_mesh::certificate::Tier;
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::{
@@ -10,7 +11,7 @@ use peat_gateway_mesh::endpoint::{
 };
 use peat_gateway_mesh::enrollment::{Application, Decision, EnrollmentRequest};
 use peat_gateway_mesh::formation_key::FormationKey;
-use peat_gateway_mesh::identity::{SecretKey, SigningKey};
+use peat_gateway_mesh::identity::SecretKey;
 use peat_gateway_mesh::link::LinkClosed;
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
 use reqwest::Method;
@@ -122,7 +123,7 @@ async fn decide(gateway: &PeerAddress, mesh_id: &str, name: &str, seed: Seed) ->
             token: Zeroizing::default(),
             timestamp_ms: now_ms(),
         };
-        let request = EnrollmentRequest::sign(application, &SigningKey::from_bytes(&seed));
+        let request = EnrollmentRequest::sign(application, &KeyPair::from_seed(&seed));
         let response = endpoint.enroll(gateway, &request.expect("a request")).await;
         match response.map_err(|error| error.to_string())?.decision {
             Decision::Pending => Err("pending".to_owned()),

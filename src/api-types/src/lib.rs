@@ -9,7 +9,6 @@ pub mod exact_json;
 pub mod invisible_chars;
 pub mod join;
 mod natural_order;
-mod provider_fields;
 pub mod query;
 mod ranges;
 pub mod statements;
@@ -23,7 +22,6 @@ mod specs;
 
 pub use destinations::*;
 pub use natural_order::natural_key;
-pub use provider_fields::REMOVE_CLIENT_SECRET;
 pub use ranges::{OutOfRange, check_ranges};
 pub use reports::*;
 pub use resources::*;

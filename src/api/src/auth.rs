@@ -13,7 +13,6 @@ use reqwest::Url;
 use super::bearer::{access_token, bearer, bearer_of};
 use super::local_user::LocalUser;
 use super::origin::Origin;
-use super::problem::Subcode;
 use super::request::requested_consistency;
 use super::{Access, Api, cookie};
 
@@ -209,7 +208,7 @@ async fn configured(access: &Access, request: &Parts, origin: &Origin) -> Result
         }
         Access::Tokens(tokens) => match bearer(&request.headers) {
             Some(token) if tokens.contains(token) => Ok(Caller::Admin),
-            _ => Err(Subcode::UnknownCredential.attach_to(unauthenticated())),
+            _ => Err(Error { subcode: Some("unknown_credential"), ..unauthenticated() }),
         },
     }
 }

@@ -80,7 +80,7 @@ async fn release_cluster(
     State(api): State<Api>,
     WriteRequestWithQuery(request, query): WriteRequestWithQuery<Empty, ReleaseQuery>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(api.service.restore.release_with(&request.call, query).await?))
+    Ok(ApiResponse::no_content(api.service.restore.release(&request.call, query).await?))
 }
 
 /// Fails as a release with the same parameters would, but changes nothing.

@@ -9,7 +9,6 @@ use peat_gateway_cluster::ReadinessError;
 use peat_gateway_control::access::{Operation, Resource, SignedIn, TokenStanding};
 use peat_gateway_control::{Caller, Error, Kind, ProbeError};
 use peat_gateway_host::problems::ProblemKind;
-use serde::Serialize;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -91,25 +90,16 @@ impl Api {
     }
 }
 
-/// The response of `/health`, with the field that the released [`HealthView`] can't gain.
-#[derive(Serialize)]
-struct HealthResponse {
-    #[serde(flatten)]
-    health: HealthView,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    leaderless: bool,
-}
-
 /// Returns the node's health. The status is always 200, as scripts for earlier gateways expect.
 #[utoipa::path(get, path = "/health", tag = "health", responses((status = 200, body = HealthView)))]
-async fn health(State(api): State<Api>) -> Json<HealthResponse> {
+async fn health(State(api): State<Api>) -> Json<HealthView> {
     let leaderless = matches!(
         api.service.status.check_readiness(),
         Err(ProbeError::Readiness(
             ReadinessError::NoLeaderContact | ReadinessError::LeaderContactLost { .. }
         ))
     );
-    Json(HealthResponse { health: api.health(), leaderless })
+    Json(HealthView { leaderless, ..api.health() })
 }
 
 /// Returns this node's metrics in the Prometheus text format. Series with an organization label are

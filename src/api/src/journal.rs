@@ -23,7 +23,7 @@ use super::paging::page_limit;
 use super::problem::Failure;
 use super::request::{Ids, ReadRequest, last_event_id};
 use super::response::{ApiResponse, HandlerResult};
-use crate::convert::journal::{NamedEvent, event_view};
+use crate::convert::journal::event_view;
 
 /// Interval between keep-alive comments on an idle stream, so that proxies keep it open.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
@@ -44,7 +44,7 @@ async fn get_journal(
     State(api): State<Api>,
     Ids(org): Ids<String>,
     request: ReadRequest<JournalQuery>,
-) -> HandlerResult<Vec<NamedEvent>> {
+) -> HandlerResult<Vec<EventView>> {
     let JournalQuery { after, limit } = request.parameters;
     let after = after.unwrap_or_default();
     let limit = page_limit(limit)?;

@@ -4,8 +4,7 @@
 use std::sync::LazyLock;
 
 use peat_gateway_api_types::{
-    ChangedPath, FormationSpec, Problem, REMOVE_CLIENT_SECRET, RequiredApproval, SinkSpec, Spec,
-    SpecUsage, WatchHello,
+    ChangedPath, FormationSpec, Problem, RequiredApproval, SinkSpec, Spec, SpecUsage, WatchHello,
 };
 use peat_gateway_identity::{certificate, oidc, saml};
 use peat_gateway_state::record::Role;
@@ -91,7 +90,6 @@ pub(super) fn render(document: &Document) -> String {
     value["components"]["securitySchemes"] = json!({
         "bearer": { "type": "http", "scheme": "bearer", "description": "An API token, an identity provider's access token, or the admin token" }
     });
-    add_later_fields(&mut value["components"]["schemas"]);
     let paths = value["paths"].as_object_mut().map(std::mem::take).unwrap_or_default();
     let completed = paths.into_iter().map(|(path, mut item)| {
         for (method, operation) in item.as_object_mut().into_iter().flatten() {
@@ -110,37 +108,6 @@ pub(super) fn render(document: &Document) -> String {
     let mut text = serde_json::to_string_pretty(&value).expect("a JSON value is serializable");
     text.push('\n');
     text
-}
-
-/// Adds the fields that handlers read or write beside a released Rust type, which can't gain fields.
-fn add_later_fields(schemas: &mut Value) {
-    schemas["Problem"]["properties"][RequiredApproval::FIELD] =
-        json!({ "$ref": "#/components/schemas/RequiredApproval" });
-    schemas["Problem"]["properties"]["subcode"] = json!({
-        "type": "string",
-        "description": "Distinguishes errors that share a `code`: `unknown_parameter` or `unknown_credential`. More may be added.",
-    });
-    schemas["HealthView"]["properties"]["leaderless"] = json!({
-        "type": "boolean",
-        "description": "True if the node isn't ready because it has no contact with a leader; absent otherwise. Only in `/health`.",
-    });
-    schemas["ProviderCheckView"]["properties"]["warnings"] = json!({
-        "type": "array",
-        "items": { "type": "string" },
-        "description": "The texts of the findings that are warnings, without their prefix. Absent if there are none.",
-    });
-    schemas["SinkView"]["properties"]["destination_kind"] = json!({
-        "type": "string",
-        "description": "The kind of the destination in lower case. Unlike `sink_type`, it tells `s3` from `file`.",
-    });
-    schemas["ProviderBody"]["properties"][REMOVE_CLIENT_SECRET] = json!({
-        "type": ["boolean", "null"],
-        "description": "In an update: removes the stored client secret.",
-    });
-    schemas["EventView"]["properties"]["event_type"] = json!({
-        "type": "string",
-        "description": "`presence` for an event about a device, whose `kind` is `snapshot`. Absent for the events of documents.",
-    });
 }
 
 /// Adds the fields that a spec has gained to the schemas of its released requests and response, whose Rust types

@@ -12,7 +12,6 @@ use axum::response::{IntoResponse, Response};
 use peat_gateway_api_types::{FieldProblem, Problem, RequiredApproval};
 use peat_gateway_control::{Error, Kind, NeededApproval};
 use peat_gateway_host::causes::chain;
-use serde::Serialize;
 
 /// The content type of problem documents.
 pub(super) const CONTENT_TYPE: &str = "application/problem+json";
@@ -24,38 +23,6 @@ pub(super) struct Failure(pub(super) Error);
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         Self(error)
-    }
-}
-
-/// A problem document, with the fields that the released [`Problem`] can't gain.
-#[derive(Serialize)]
-struct Document {
-    #[serde(flatten)]
-    problem: Problem,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    approval: Option<RequiredApproval>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    subcode: Option<Subcode>,
-}
-
-/// Distinguishes errors that share a released code. The released [`Error`] can't gain a field, so it carries this as
-/// its source.
-#[derive(Clone, Copy, Debug, Serialize, thiserror::Error)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Subcode {
-    #[error("unknown query parameter")]
-    UnknownParameter,
-    #[error("missing or unrecognized credential")]
-    UnknownCredential,
-}
-
-impl Subcode {
-    pub(super) fn attach_to(self, error: Error) -> Error {
-        Error { source: Some(self.into()), ..error }
-    }
-
-    fn of(error: &Error) -> Option<Self> {
-        error.source.as_ref()?.downcast_ref().copied()
     }
 }
 
@@ -102,6 +69,12 @@ pub(super) fn describe(response: Response, request_id: &str) -> Response {
     }
     let status = status(error.kind);
     let pointer = error.pointer.clone();
+    let approval = NeededApproval::of(&error).and_then(|needed| {
+        Some(RequiredApproval::new(
+            needed.org_id.as_ref()?.to_string(),
+            needed.action.clone().into(),
+        ))
+    });
     let problem = Problem {
         r#type: format!("urn:peat-gateway:problem:{}", error.code),
         title: status.canonical_reason().unwrap_or("Error").to_owned(),
@@ -113,15 +86,10 @@ pub(super) fn describe(response: Response, request_id: &str) -> Response {
             .map(|pointer| FieldProblem { pointer, detail: error.detail.clone() })
             .into_iter()
             .collect(),
+        approval,
+        subcode: error.subcode.map(str::to_owned),
     };
-    let approval = NeededApproval::of(&error).and_then(|needed| {
-        Some(RequiredApproval::new(
-            needed.org_id.as_ref()?.to_string(),
-            needed.action.clone().into(),
-        ))
-    });
-    let subcode = Subcode::of(&error);
-    let body = serde_json::to_vec(&Document { problem, approval, subcode });
+    let body = serde_json::to_vec(&problem);
     let body = body.expect("a problem has only strings and numbers");
     let (mut parts, _) = response.into_parts();
     let headers = &mut parts.headers;

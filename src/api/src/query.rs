@@ -13,8 +13,6 @@ use serde::de::{DeserializeOwned, DeserializeSeed, Error as _, SeqAccess, Visito
 use serde::{Deserializer, forward_to_deserialize_any};
 use serde_path_to_error::Segment;
 
-use super::problem::Subcode;
-
 /// Maximum length of a parameter name in an error message. Longer names are truncated.
 const NAME_BYTES_MAX: usize = 64;
 
@@ -59,7 +57,7 @@ impl<'a> QueryString<'a> {
         match names.filter(|name| !self.declared.contains(&&**name)).min() {
             Some(name) => {
                 let error = invalid_parameter(&name, "is not supported by this endpoint");
-                Err(Subcode::UnknownParameter.attach_to(error))
+                Err(Error { subcode: Some("unknown_parameter"), ..error })
             }
             None => Ok(()),
         }

@@ -49,7 +49,7 @@ async fn get_snapshot(
     request: ReadRequest<()>,
 ) -> Result<Response, Failure> {
     let permit = api.service.capacity.snapshots.take()?;
-    let reply = api.service.snapshots.export_for(&request.call, version_max(&headers)).await?;
+    let reply = api.service.snapshots.export(&request.call, version_max(&headers)).await?;
     Ok(download(&api, reply.value, permit))
 }
 

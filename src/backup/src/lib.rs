@@ -81,13 +81,8 @@ pub struct Backups {
     pub control: Option<Arc<BackupControl>>,
 }
 
-/// Starts the backup task, if a directory is configured. Saving to a bucket requires [`start_with_keys`].
-pub fn start(config: &Config, handle: &Handle, registry: &Registry) -> Backups {
-    start_with_keys(config, handle, registry, None)
-}
-
 /// Starts the backup task, if a directory or a bucket is configured. `keyring` has the keys that outlive this node.
-pub fn start_with_keys(
+pub fn start(
     config: &Config,
     handle: &Handle,
     registry: &Registry,

@@ -210,13 +210,8 @@ fn join<'a>(
     body.into()
 }
 
-/// Returns an event for testing a sink with the `patches` payload.
-pub fn test_event(org: &OrgId, app: AppId) -> Delivery {
-    test_event_with(org, app, Payload::Patches)
-}
-
 /// Returns an event for testing a sink. It has the payload's standard fields, with kind `test` and sequence 0.
-pub fn test_event_with(org: &OrgId, app: AppId, payload: Payload) -> Delivery {
+pub fn test_event(org: &OrgId, app: AppId, payload: Payload) -> Delivery {
     let event_id = Hash32(sha256::digest(ulid::Ulid::generate().to_bytes()));
     let document = DocumentKey::from_trusted("peat:test");
     let observed_at = unix_ms();

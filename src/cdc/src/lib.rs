@@ -91,7 +91,7 @@ use std::time::Duration;
 
 use peat_gateway_leader::LeaderWork;
 
-pub use encoder::{test_event, test_event_with};
+pub use encoder::test_event;
 pub use erasures::{DeliveryHistory, Erased, Reach, due_erasures};
 pub use outbox::{Message, Outbox};
 pub use peat_gateway_api_types::SinkState;

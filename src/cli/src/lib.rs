@@ -170,32 +170,12 @@ pub enum Command {
     Snapshot(snapshot::Arguments),
     /// Collect status, redacted configuration, metrics and recent problems from all nodes into one file
     SupportBundle(support_bundle::Arguments),
-}
-
-/// The commands that monitor devices and problems. [`Command`] is exhaustive, so it can't get them as variants.
-#[derive(Subcommand, Debug)]
-#[non_exhaustive]
-pub enum MonitoringCommand {
     /// See which devices are in contact, and set how often they are expected
     Device(device::Arguments),
     /// List what needs attention in the cluster, its nodes and its organizations
     Problems(notifier::ProblemsArguments),
     /// Manage the webhooks that are told about problems and their resolution
     Notifier(notifier::Arguments),
-}
-
-impl MonitoringCommand {
-    /// Runs the command.
-    ///
-    /// # Errors
-    /// The command failed.
-    pub fn run(self) -> Result<(), Failure> {
-        match self {
-            Self::Device(arguments) => on_this_thread(device::run(arguments))?,
-            Self::Problems(arguments) => on_this_thread(notifier::problems(arguments))?,
-            Self::Notifier(arguments) => on_this_thread(notifier::run(arguments))?,
-        }
-    }
 }
 
 impl Command {
@@ -245,6 +225,9 @@ pub fn parse_and_run<A: Parser>(
 /// The command failed.
 pub fn run(command: Command) -> Result<(), Failure> {
     match command {
+        Command::Device(arguments) => on_this_thread(device::run(arguments))?,
+        Command::Problems(arguments) => on_this_thread(notifier::problems(arguments))?,
+        Command::Notifier(arguments) => on_this_thread(notifier::run(arguments))?,
         Command::Context(arguments) => contexts::run(arguments),
         Command::SupportBundle(arguments) => on_this_thread(support_bundle::run(arguments))?,
         Command::Login(arguments) => on_this_thread(login::run(arguments))?,

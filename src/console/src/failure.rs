@@ -11,20 +11,13 @@ use peat_gateway_state::SnapshotError;
 #[derive(Debug)]
 pub struct Failure {
     exit: Exit,
-    /// The exit code of the process. It differs from `exit` for a result that only one command has.
-    code: u8,
     message: String,
 }
 
 impl Failure {
     /// Creates a failure with an exit code and a message.
     pub fn new(exit: Exit, message: impl Into<String>) -> Self {
-        Self { exit, code: exit as u8, message: message.into() }
-    }
-
-    /// Creates a failure with a command's own exit code. [`Exit`] can't gain variants, because programs match on it.
-    pub fn with_code(code: u8, message: impl Into<String>) -> Self {
-        Self { exit: Exit::Failed, code, message: message.into() }
+        Self { exit, message: message.into() }
     }
 
     /// Returns the exit code.
@@ -41,7 +34,7 @@ impl Failure {
     pub fn report(&self) -> ExitCode {
         // A failure to write to stderr can't be reported anywhere.
         drop(writeln!(std::io::stderr(), "peat-gateway: {}", self.message));
-        self.code.into()
+        self.exit.into()
     }
 }
 

@@ -1,25 +1,41 @@
 //! Ed25519 (RFC 8032).
 
+use zeroize::Zeroizing;
+
 use crate::library::ed25519 as library;
 pub use crate::parameters::ed25519::{SEED_BYTES, SIGNATURE_BYTES, is_valid_key};
 
 /// A private key and its public key. It is zeroized when it is dropped.
-pub struct KeyPair(library::KeyPair);
+pub struct KeyPair {
+    seed: Zeroizing<[u8; SEED_BYTES]>,
+    loaded: library::KeyPair,
+}
+
+impl Clone for KeyPair {
+    fn clone(&self) -> Self {
+        Self::from_seed(&self.seed)
+    }
+}
 
 impl KeyPair {
     /// Loads a private key. Any bytes are one.
     pub fn from_seed(seed: &[u8; SEED_BYTES]) -> Self {
-        Self(library::KeyPair::from_seed(seed))
+        Self { seed: Zeroizing::new(*seed), loaded: library::KeyPair::from_seed(seed) }
+    }
+
+    /// Returns the private key.
+    pub fn seed(&self) -> &[u8; SEED_BYTES] {
+        &self.seed
     }
 
     /// Returns the public key.
     pub fn public_key(&self) -> [u8; 32] {
-        self.0.public_key()
+        self.loaded.public_key()
     }
 
     /// Signs a message. The signature is deterministic.
     pub fn sign(&self, message: &[u8]) -> [u8; SIGNATURE_BYTES] {
-        self.0.sign(message)
+        self.loaded.sign(message)
     }
 }
 

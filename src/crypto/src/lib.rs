@@ -4,7 +4,7 @@
 //!   feature       modules                                                  libraries of the standard build
 //!   (none)        sha256, checksum, mode                                   ring, sha2, blake3
 //!   secrets       aead, kdf, mac, cluster_token, constant_time, random     aes-gcm, hkdf, hmac, blake3, subtle, getrandom
-//!   ed25519       ed25519, released_key                                    ed25519-dalek
+//!   ed25519       ed25519                                                  ed25519-dalek
 //!   signatures    signature, streamed_signature                            ring, rsa, p256, p384
 //!   tls           tls                                                      rustls with ring
 //! ```
@@ -12,7 +12,7 @@
 //! Those modules define the operations. `standard/` performs them, or `fips/` with the feature of that name (ADR 0077).
 //!
 //! Callers pass bytes and get bytes, so that a library can be replaced here alone. The only foreign types are those of
-//! rustls, `Zeroizing`, and the two that released signatures name: `random::Error` and `released_key::SigningKey`.
+//! rustls, `Zeroizing`, and `random::Error`.
 
 #[cfg(feature = "secrets")]
 pub mod aead;
@@ -33,8 +33,6 @@ pub mod mode;
 mod parameters;
 #[cfg(feature = "secrets")]
 pub mod random;
-#[cfg(feature = "ed25519")]
-pub mod released_key;
 pub mod sha256;
 #[cfg(feature = "signatures")]
 pub mod signature;

@@ -1,6 +1,5 @@
 //! The operating system's random number generator, or the FIPS module's.
 
-// Released signatures name this type, so it stays even if the bytes come from elsewhere.
 pub use getrandom::Error;
 
 /// Fills the buffer with unpredictable bytes.

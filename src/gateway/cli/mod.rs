@@ -58,8 +58,6 @@ enum Command {
     MeshNode(Box<peat_gateway_mesh_node::Arguments>),
     #[command(flatten)]
     Client(Box<peat_gateway_cli::Command>),
-    #[command(flatten)]
-    Monitoring(Box<peat_gateway_cli::MonitoringCommand>),
     /// Import the redb file or Postgres database of the single-node gateway into a running cluster
     Import(Box<peat_gateway_import::Arguments>),
     /// Benchmark this gateway, and compare it with etcd if installed (not in the container image)
@@ -168,7 +166,6 @@ fn run(cli: Cli) -> Result<(), Failure> {
             let _decrypted = backup_source::resolve(&mut command)?;
             peat_gateway_cli::run(*command)
         }
-        Some(Command::Monitoring(command)) => command.run(),
         Some(Command::Import(arguments)) => on_this_thread(peat_gateway_import::run(*arguments))?,
         Some(Command::Bench(arguments)) => Err(tool::exec("bench", &arguments)),
         Some(Command::BenchJournalNode { orders }) => {

@@ -11,6 +11,7 @@ use peat_gateway_cdc::sinks::{
 };
 use peat_gateway_cdc::test_event;
 use peat_gateway_state::ids::{AppId, DocumentKey};
+use peat_gateway_state::record::Payload;
 use serde_json::Value;
 
 use super::Error;
@@ -36,7 +37,7 @@ impl Ceiling {
                 ),
                 body: line.to_owned().into(),
                 is_letter: false,
-                ..test_event(&producer(0), AppId::from_trusted(FORMATION))
+                ..test_event(&producer(0), AppId::from_trusted(FORMATION), Payload::Patches)
             })
         };
         let events =

@@ -199,7 +199,7 @@ where
         background.spawn(set.follow(handle.clone(), problems.clone(), registry.clone()));
     }
     let configured_keys = keyring::configured(&config)?;
-    let backups = backup::start_with_keys(&config, &handle, &registry, configured_keys.clone());
+    let backups = backup::start(&config, &handle, &registry, configured_keys.clone());
     let observer = observer(&config, &registry, &service, problems.clone())?;
     let tiles = (config.gateway.ui_tile_url.as_deref(), config.gateway.ui_tile_credit.as_deref());
     let server = api::Server::new(service.clone(), api_settings.clone(), http_shutdown.clone())

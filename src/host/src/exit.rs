@@ -22,6 +22,14 @@ pub enum Exit {
     Unavailable = 6,
     /// The change may have been applied; check before retrying.
     UnknownOutcome = 7,
+    /// `diff` found a difference.
+    Differs = 8,
+    /// `apply` left changes that wait for an approval.
+    ApprovalPending = 9,
+    /// `import` left out only records that have no effect.
+    ObsoleteLeftOut = 10,
+    /// `import` left out records that matter.
+    RecordsLeftOut = 11,
     /// A node had a fatal storage or consensus error.
     NodeFailed = 70,
     /// A deposed leader's tasks didn't stop in time, so the process exited; restart it.

@@ -31,11 +31,6 @@ use self::renames::Rename;
 use self::report::{Outcome, Report};
 use self::transfer::Transfer;
 
-/// The exit code if only records without any effect were left out.
-const EXIT_OBSOLETE: u8 = 10;
-/// The exit code if a record that the old gateway used was left out.
-const EXIT_LEFT_OUT: u8 = 11;
-
 /// The arguments of `peat-gateway import`.
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("source").required(true).args(["redb", "postgres", "postgres_url_file"]).multiple(true))]
@@ -124,11 +119,11 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         let message = format!(
             "some records {tense} left out; fix the causes in the report and run the import again"
         );
-        Err(Failure::with_code(EXIT_LEFT_OUT, message))
+        Err(Failure::new(Exit::RecordsLeftOut, message))
     } else if report.has(Outcome::Obsolete) && !arguments.allow_obsolete {
         let message =
             format!("only obsolete records {tense} left out; --allow-obsolete accepts that");
-        Err(Failure::with_code(EXIT_OBSOLETE, message))
+        Err(Failure::new(Exit::ObsoleteLeftOut, message))
     } else {
         Ok(())
     }

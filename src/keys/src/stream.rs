@@ -17,7 +17,7 @@
 use std::io::{self, Read, Write};
 
 use peat_gateway_crypto::{aead, random};
-use peat_gateway_state::version_gates::{APPROVED_FORMS_FROM, FIRST_VERSION};
+use peat_gateway_state::version_gates::APPROVED_FORMS_FROM;
 use zeroize::Zeroizing;
 
 use super::envelope::{KEY_BYTES, NONCE_BYTES, TAG_BYTES};
@@ -53,22 +53,12 @@ fn binding(seal_domain: [u8; 16]) -> Binding<'static> {
 }
 
 impl Header {
-    /// Generates a stream's key, and encrypts it with the keyring's active key. Every release can read the stream.
+    /// Generates a stream's key, and encrypts it with the keyring's active key. All members of a cluster with this version
+    /// can read the stream.
     ///
     /// # Errors
     /// `Unavailable` if the provider or the random number generator fails.
     pub async fn generate(
-        keyring: &Keyring,
-        seal_domain: [u8; 16],
-    ) -> Result<(Self, StreamKey), KeyError> {
-        Self::generate_for(FIRST_VERSION, keyring, seal_domain).await
-    }
-
-    /// Like [`Header::generate`], in the newest form that all members of a cluster with this version can read.
-    ///
-    /// # Errors
-    /// Same as [`Header::generate`].
-    pub async fn generate_for(
         cluster_version: u16,
         keyring: &Keyring,
         seal_domain: [u8; 16],
@@ -281,7 +271,7 @@ mod tests {
     use crate::Kek;
 
     async fn encrypted(version: u16, keyring: &Keyring, content: &[u8]) -> Vec<u8> {
-        let (header, key) = Header::generate_for(version, keyring, [3; 16]).await.unwrap();
+        let (header, key) = Header::generate(version, keyring, [3; 16]).await.unwrap();
         let mut stream = Vec::new();
         let mut encryptor = Encryptor::new(&mut stream, &header, key).unwrap();
         content.chunks(10_007).for_each(|part| encryptor.write_all(part).unwrap());

@@ -15,14 +15,14 @@ use clap::{ArgGroup, Args};
 use peat_gateway_api_types::SecretText;
 use peat_gateway_api_types::join::Join;
 use peat_gateway_console::{Exit, Failure, chain, credential_files};
-use peat_gateway_crypto::released_key;
+use peat_gateway_crypto::ed25519::KeyPair;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::admission::NoResponse;
 use peat_gateway_mesh::certificate::{MeshCertificate, Tier};
 use peat_gateway_mesh::credentials::Credentials;
 use peat_gateway_mesh::endpoint::{LinkError, MeshEndpoint, PeerAddress};
 use peat_gateway_mesh::enrollment::{Application, Decision, EnrollmentRequest};
-use peat_gateway_mesh::identity::{SecretKey, SigningKey};
+use peat_gateway_mesh::identity::SecretKey;
 use tokio::time::{sleep, timeout};
 use zeroize::Zeroizing;
 
@@ -151,7 +151,7 @@ impl Member {
         let device = kept.device_key()?;
         let (certificate, formation_secret) =
             membership(kept, &device, transport, application, renews).await?;
-        let key = SecretKey::from_bytes(device.as_bytes());
+        let key = SecretKey::from_bytes(device.seed());
         let state = kept.clone();
         Ok(Self {
             formation_id: formation_id.to_owned(),
@@ -297,14 +297,14 @@ impl JoinOptions {
 /// Returns the saved membership, or enrolls. A certificate is renewed by enrolling again.
 async fn membership(
     kept: &SavedState,
-    device: &SigningKey,
+    device: &KeyPair,
     transport: &EnrollmentTransport<'_>,
     application: Application,
     renews: bool,
 ) -> Result<Membership, Failure> {
     let is_ours = |certificate: &MeshCertificate| {
         let claims = certificate.claims();
-        claims.subject_key == released_key::public_key(device)
+        claims.subject_key == device.public_key()
             && (application.mesh_id.is_empty() || claims.mesh_id == application.mesh_id)
             && claims.node_id == application.node_id
             && certificate.verify().is_ok()
@@ -365,7 +365,7 @@ async fn membership(
 async fn enroll(
     gateway: &PeerAddress,
     application: &Application,
-    device: &SigningKey,
+    device: &KeyPair,
     bind: IpAddr,
 ) -> Result<Membership, Failure> {
     // Not a member yet, so any identity will do.

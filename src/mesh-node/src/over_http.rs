@@ -12,14 +12,13 @@ use peat_gateway_client::{Client, Error, Request, requests};
 use peat_gateway_console::credential_files::{self, read_ca_bundle, unusable};
 use peat_gateway_console::plain_http::check_transport;
 use peat_gateway_console::{Exit, Failure, required_org};
-use peat_gateway_crypto::released_key;
+use peat_gateway_crypto::ed25519::KeyPair;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::environment::Process;
 use peat_gateway_host::pem;
 use peat_gateway_identity::certificate::prove_possession;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::enrollment::Application;
-use peat_gateway_mesh::identity::SigningKey;
 use peat_gateway_state::ids::PublicKey;
 use serde::de::DeserializeOwned;
 use tokio::time::sleep;
@@ -77,7 +76,7 @@ impl HttpEnrollment {
         &self,
         app: &str,
         application: &Application,
-        device: &SigningKey,
+        device: &KeyPair,
         is_member: bool,
     ) -> Result<(Membership, Option<MeshGateway>), Failure> {
         let ca_bundle = self.ca.as_deref().map(read_ca_bundle).transpose()?;
@@ -89,7 +88,7 @@ impl HttpEnrollment {
         check_transport(&client, &Process)?;
         let org = required_org(self.org.as_deref())?;
         let node = application.node_id.as_str();
-        let key = PublicKey(released_key::public_key(device));
+        let key = PublicKey(device.public_key());
         let mut body = EnrollBody {
             public_key: key.to_string(),
             node_id: node.to_owned(),
@@ -117,7 +116,7 @@ impl HttpEnrollment {
         let signed_now = || {
             let timestamp_ms = unix_ms();
             let signed = statement(Purpose::Enroll, org, app, timestamp_ms, node);
-            let signature = hex::encode(released_key::sign(device, signed.as_bytes()));
+            let signature = hex::encode(device.sign(signed.as_bytes()));
             requests::enroll(org, app, &EnrollBody { timestamp_ms, signature, ..body.clone() })
         };
         loop {

@@ -59,8 +59,8 @@ pub(super) fn is_fresh(certificate: &MeshCertificate, now_ms: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use peat_gateway_crypto::ed25519::KeyPair;
     use peat_gateway_mesh::certificate::{Claims, Permissions, Tier};
-    use peat_gateway_mesh::identity::SigningKey;
 
     use super::*;
 
@@ -75,7 +75,7 @@ mod tests {
             issued_at_ms: 1000,
             expires_at_ms,
         };
-        let key = SigningKey::from_bytes(&[1; 32]);
+        let key = KeyPair::from_seed(&[1; 32]);
         let issue = |expires_at_ms| MeshCertificate::issue(claims(expires_at_ms), &key).unwrap();
         let fresh = |now_ms| is_fresh(&issue(1300), now_ms);
         assert_eq!([999, 1000, 1199, 1200, 1300].map(fresh), [false, true, true, false, false]);

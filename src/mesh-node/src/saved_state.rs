@@ -8,16 +8,16 @@
 //!   STATE/gateway.json       after enrolling over HTTP: the formation, and how to reach the gateway in its mesh
 //! ```
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use peat_gateway_api_types::MeshGateway;
 use peat_gateway_console::{Exit, Failure};
+use peat_gateway_crypto::ed25519::KeyPair;
 use peat_gateway_host::private_file;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::endpoint::PeerAddress;
-use peat_gateway_mesh::identity::{SigningKey, endpoint_id};
+use peat_gateway_mesh::identity::endpoint_id;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -60,10 +60,10 @@ pub(super) fn default_directory(mesh: &str, name: &str) -> PathBuf {
 
 impl SavedState {
     /// Returns the device's key, generating it on the first run.
-    pub(super) fn device_key(&self) -> Result<SigningKey, Failure> {
+    pub(super) fn device_key(&self) -> Result<KeyPair, Failure> {
         let path = self.directory.join("device.key");
         if let Some(secret) = read_secret(&path)? {
-            return Ok(SigningKey::from_bytes(&secret));
+            return Ok(KeyPair::from_seed(&secret));
         }
         let secret = random()?;
         fs::create_dir_all(&self.directory)
@@ -75,7 +75,7 @@ impl SavedState {
                 );
                 Failure::new(Exit::Failed, message)
             })?;
-        Ok(SigningKey::from_bytes(&secret))
+        Ok(KeyPair::from_seed(&secret))
     }
 
     pub(super) fn membership(&self) -> Result<Option<Membership>, Failure> {
@@ -161,10 +161,10 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let kept = SavedState { directory: root.path().join("state"), gateway_name: String::new() };
         let key = kept.device_key().unwrap();
-        assert_eq!(kept.device_key().unwrap(), key);
+        assert_eq!(kept.device_key().unwrap().seed(), key.seed());
         assert!(kept.membership().unwrap().is_none());
         fs::write(root.path().join("state/device.key"), "short").unwrap();
-        assert!(kept.device_key().unwrap_err().message().ends_with("has 5 bytes instead of 32"));
+        assert!(kept.device_key().err().unwrap().message().ends_with("has 5 bytes instead of 32"));
     }
 
     #[test]

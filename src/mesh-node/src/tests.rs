@@ -11,7 +11,7 @@ use peat_gateway_mesh::bundle::CertificateBundle;
 use peat_gateway_mesh::certificate::{Permissions, Tier};
 use peat_gateway_mesh::endpoint::MeshEndpoint;
 use peat_gateway_mesh::enrollment::{
-    Decision, EnrollmentError, EnrollmentRequest, EnrollmentResponse,
+    Decision, EnrollmentError, EnrollmentRequest, EnrollmentResponse, ExplainedResponse,
 };
 use peat_gateway_mesh::formation_key::FormationKey;
 use peat_gateway_mesh::genesis::Genesis;
@@ -45,7 +45,7 @@ impl Enroll for Authority {
         &self,
         request: EnrollmentRequest,
         _from: Option<SocketAddr>,
-    ) -> BoxFuture<'_, EnrollmentResponse> {
+    ) -> BoxFuture<'_, ExplainedResponse> {
         let key = request.subject_key();
         let node_id = &request.application().node_id;
         let certificate =
@@ -54,7 +54,7 @@ impl Enroll for Authority {
             certificate: Box::new(certificate.unwrap()),
             formation_secret: Some(self.0.formation_secret()),
         };
-        async { EnrollmentResponse { decision, timestamp_ms: 1 } }.boxed()
+        async { EnrollmentResponse { decision, timestamp_ms: 1 }.into() }.boxed()
     }
 
     fn refused(&self, why: &EnrollmentError, _from: Option<SocketAddr>) {

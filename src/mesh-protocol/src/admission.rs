@@ -21,7 +21,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use iroh::endpoint::{Connection, ConnectionError, RecvStream, SendStream};
 use tokio::io::{AsyncRead, AsyncReadExt as _, copy, sink};
@@ -57,16 +56,7 @@ pub trait Enroll: Debug + Send + Sync {
         &self,
         request: EnrollmentRequest,
         from: Option<SocketAddr>,
-    ) -> BoxFuture<'_, EnrollmentResponse>;
-
-    /// Like [`Enroll::enroll`], but can tell the device why its request is pending. The server calls this method.
-    fn enroll_explained(
-        &self,
-        request: EnrollmentRequest,
-        from: Option<SocketAddr>,
-    ) -> BoxFuture<'_, ExplainedResponse> {
-        self.enroll(request, from).map(ExplainedResponse::from).boxed()
-    }
+    ) -> BoxFuture<'_, ExplainedResponse>;
 
     /// Reports a request that was denied because it is malformed or not signed by its subject key. Must not
     /// block.
@@ -187,7 +177,7 @@ async fn respond(
         return deny(error, timestamp_ms);
     }
     // After a timeout the device may or may not be admitted, so the only accurate response is pending.
-    timeout(DECISION_TIMEOUT, enroll.enroll_explained(request, from))
+    timeout(DECISION_TIMEOUT, enroll.enroll(request, from))
         .await
         .unwrap_or_else(|_| ExplainedResponse::pending("the decision timed out", timestamp_ms))
 }

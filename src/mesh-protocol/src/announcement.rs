@@ -12,7 +12,6 @@ use automerge::transaction::{CommitOptions, Transactable as _};
 use automerge::{ActorId, AutoCommit, ROOT, ScalarValue};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_crypto::released_key;
 use serde_json::Value;
 
 use crate::certificate::{MeshCertificate, signed_by};
@@ -101,8 +100,7 @@ impl SignedRevocation {
     /// unsigned document on devices that have that. The encoding is deterministic.
     #[must_use]
     pub fn announce(&self, genesis: &Genesis) -> Frame {
-        let signature =
-            released_key::sign(genesis.authority(), &self.statement(&genesis.mesh_id()));
+        let signature = genesis.authority().sign(&self.statement(&genesis.mesh_id()));
         let mut document = revocation(&self.subject_key, &self.reason, self.timestamp_ms);
         // A later authority signs the same revocation, and must not reuse this actor's sequence number.
         document.set_actor(ActorId::from(&signature[..16]));

@@ -12,8 +12,8 @@ use std::fmt;
 use std::ops::BitOr;
 use std::str::FromStr;
 
-use peat_gateway_crypto::released_key::SigningKey;
-use peat_gateway_crypto::{ed25519, released_key};
+use peat_gateway_crypto::ed25519;
+use peat_gateway_crypto::ed25519::KeyPair;
 
 use crate::reader::{Missing, Reader};
 
@@ -214,12 +214,12 @@ impl MeshCertificate {
     ///
     /// # Errors
     /// An ID is longer than [`ID_BYTES_MAX`] bytes.
-    pub fn issue(claims: Claims, issuer: &SigningKey) -> Result<Self, CertificateError> {
+    pub fn issue(claims: Claims, issuer: &KeyPair) -> Result<Self, CertificateError> {
         check_id(&claims.mesh_id, "mesh id")?;
         check_id(&claims.node_id, "node id")?;
-        let issuer_key = released_key::public_key(issuer);
+        let issuer_key = issuer.public_key();
         let mut certificate = Self { claims, issuer_key, signature: [0; 64] };
-        certificate.signature = released_key::sign(issuer, &certificate.signed_bytes());
+        certificate.signature = issuer.sign(&certificate.signed_bytes());
         Ok(certificate)
     }
 

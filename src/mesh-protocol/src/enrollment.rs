@@ -16,8 +16,7 @@
 
 use std::fmt;
 
-use peat_gateway_crypto::released_key;
-use peat_gateway_crypto::released_key::SigningKey;
+use peat_gateway_crypto::ed25519::KeyPair;
 use zeroize::Zeroizing;
 
 use crate::certificate::{self, CertificateError, ID_BYTES_MAX, MeshCertificate, Tier};
@@ -153,13 +152,13 @@ impl EnrollmentRequest {
     ///
     /// # Errors
     /// An ID or the token is longer than the protocol allows.
-    pub fn sign(application: Application, subject: &SigningKey) -> Result<Self, EnrollmentError> {
+    pub fn sign(application: Application, subject: &KeyPair) -> Result<Self, EnrollmentError> {
         check_length(application.mesh_id.len(), ID_BYTES_MAX, "mesh id")?;
         check_length(application.node_id.len(), ID_BYTES_MAX, "node id")?;
         check_length(application.token.len(), TOKEN_BYTES_MAX, "token")?;
-        let subject_key = released_key::public_key(subject);
+        let subject_key = subject.public_key();
         let mut request = Self { application, subject_key, signature: [0; 64] };
-        request.signature = released_key::sign(subject, &request.signed_bytes());
+        request.signature = subject.sign(&request.signed_bytes());
         Ok(request)
     }
 

@@ -12,8 +12,7 @@
 
 use std::fmt;
 
-use peat_gateway_crypto::released_key;
-use peat_gateway_crypto::released_key::SigningKey;
+use peat_gateway_crypto::ed25519::KeyPair;
 use zeroize::Zeroizing;
 
 use crate::certificate::{CertificateError, Claims, MeshCertificate, Permissions, Tier};
@@ -38,7 +37,7 @@ pub const SHARED_KEY_BYTES_MAX: usize = 1024;
 pub struct Genesis {
     mesh_name: String,
     mesh_seed: Zeroizing<[u8; 32]>,
-    authority: SigningKey,
+    authority: KeyPair,
     created_at_ms: u64,
     policy: Policy,
     shared_key: Option<Zeroizing<Vec<u8>>>,
@@ -114,7 +113,7 @@ impl Genesis {
         }
         // No salt: two meshes with one seed and different names share their authority key.
         let authority =
-            SigningKey::from_bytes(&derive(&[], seed.as_slice(), b"peat-mesh:authority-keypair"));
+            KeyPair::from_seed(&derive(&[], seed.as_slice(), b"peat-mesh:authority-keypair"));
         let mesh_name = mesh_name.to_owned();
         Ok(Self { mesh_name, mesh_seed: seed, authority, created_at_ms, policy, shared_key: None })
     }
@@ -132,7 +131,7 @@ impl Genesis {
 
     /// Replaces the key that signs certificates.
     #[must_use]
-    pub fn with_authority(self, authority: SigningKey) -> Self {
+    pub fn with_authority(self, authority: KeyPair) -> Self {
         Self { authority, ..self }
     }
 
@@ -150,7 +149,7 @@ impl Genesis {
 
     /// Returns the key that signs certificates. Secret.
     #[must_use]
-    pub fn authority(&self) -> &SigningKey {
+    pub fn authority(&self) -> &KeyPair {
         &self.authority
     }
 
@@ -192,7 +191,7 @@ impl Genesis {
     /// Returns the public key of the authority that signs certificates.
     #[must_use]
     pub fn authority_public_key(&self) -> [u8; 32] {
-        released_key::public_key(&self.authority)
+        self.authority.public_key()
     }
 
     /// Issues a certificate of this mesh, signed by its authority. `expires_at_ms` 0 means never.
@@ -248,7 +247,7 @@ impl Genesis {
         encoded.extend_from_slice(&name_bytes.to_le_bytes());
         encoded.extend_from_slice(self.mesh_name.as_bytes());
         encoded.extend_from_slice(self.mesh_seed.as_slice());
-        encoded.extend_from_slice(self.authority.as_bytes());
+        encoded.extend_from_slice(self.authority.seed());
         encoded.extend_from_slice(&self.created_at_ms.to_le_bytes());
         encoded.push(self.policy.byte());
         if let Some(key) = &self.shared_key {
@@ -284,7 +283,7 @@ impl Genesis {
             shared_key,
             mesh_name: str::from_utf8(mesh_name).map_err(|_| GenesisError::NameNotUtf8)?.to_owned(),
             mesh_seed,
-            authority: SigningKey::from_bytes(&authority_secret),
+            authority: KeyPair::from_seed(&authority_secret),
             created_at_ms,
             policy: Policy::from_byte(policy_byte)
                 .ok_or(GenesisError::UnknownPolicy { byte: policy_byte })?,
@@ -354,7 +353,7 @@ mod tests {
         for secret in [
             hex::encode(genesis.mesh_seed().as_slice()),
             hex::encode(genesis.formation_secret().as_slice()),
-            hex::encode(genesis.authority().as_bytes()),
+            hex::encode(genesis.authority().seed()),
             "66, 66".to_owned(),
         ] {
             assert!(!text.contains(&secret), "{text}");

@@ -10,7 +10,7 @@ use std::fmt;
 use std::str::FromStr;
 
 pub use iroh::{EndpointId, SecretKey};
-pub use peat_gateway_crypto::released_key::SigningKey;
+use peat_gateway_crypto::ed25519::KeyPair;
 use peat_gateway_crypto::sha256;
 
 use crate::derive::derive;
@@ -57,8 +57,8 @@ impl FromStr for DeviceId {
 
 /// Derives a device's signing key from a seed of any length; `context` separates keys of one seed.
 #[must_use]
-pub fn signing_key_from_seed(seed: &[u8], context: &str) -> SigningKey {
-    SigningKey::from_bytes(&derive(&[], seed, context.as_bytes()))
+pub fn signing_key_from_seed(seed: &[u8], context: &str) -> KeyPair {
+    KeyPair::from_seed(&derive(&[], seed, context.as_bytes()))
 }
 
 /// Derives the endpoint key of the member named `node_name`.

@@ -106,12 +106,6 @@ fn visible_patch(document: &Automerge, patch: &Patch) -> Option<String> {
     Some(encoded.to_string())
 }
 
-/// Like [`of_replacement`] for [`WRAPPING_KEY`], but takes JSON text so that numbers stay as written.
-#[must_use]
-pub fn of_wrapped_text(content: &str) -> String {
-    format!("[{}]", document_patch("put", Some(WRAPPING_KEY), content))
-}
-
 /// Returns patches that replace the whole document with the JSON text `content`, followed by the
 /// conflicts among `patches`. A change that adds or removes a wrapper needs this form, because its
 /// own patches don't apply to the unwrapped document that a consumer has.
@@ -153,12 +147,6 @@ pub(crate) fn array(items: impl Iterator<Item = String>) -> String {
     }
     json.push(']');
     json
-}
-
-/// Returns the patch that replaces the whole content of a document stored as bytes in one field.
-#[must_use]
-pub fn of_replacement(content: &Value, field: &str) -> String {
-    json!([{"action": "put", "path": [], "value": content, "stored_in": field}]).to_string()
 }
 
 fn patch_to_json(patch: &Patch) -> Value {

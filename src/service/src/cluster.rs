@@ -74,9 +74,9 @@ pub enum ProbeError {
     /// The node isn't ready to serve.
     #[error(transparent)]
     Readiness(#[from] ReadinessError),
-    /// The reason given by a [`Cluster`] implementation that reports only text.
+    /// The node can't read its state.
     #[error("{0}")]
-    Other(String),
+    Unreadable(String),
 }
 
 /// The node operations that the service needs. See [`Handle`] for their guarantees.
@@ -141,7 +141,7 @@ pub trait Cluster: Send + Sync + 'static {
     }
 
     /// Queries every member for its local state.
-    fn survey<'a>(
+    fn query_members<'a>(
         &'a self,
         _query: &'a str,
         _timeout: Duration,
@@ -159,7 +159,7 @@ pub trait Cluster: Send + Sync + 'static {
         let of_leader = move |members: Vec<MemberResponse>| {
             members.into_iter().find(|member| Some(member.node_id) == leader)?.answer.ok()
         };
-        self.survey(query, timeout).map(of_leader).boxed()
+        self.query_members(query, timeout).map(of_leader).boxed()
     }
 
     /// Queries one member for its local state. Returns `None` if it doesn't respond.
@@ -211,15 +211,15 @@ pub trait Cluster: Send + Sync + 'static {
     fn membership(&self) -> MembershipView;
 
     /// Bootstraps the cluster described by this waiting node's configuration.
-    fn found(&self, timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>>;
+    fn bootstrap(&self, timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>>;
 
-    /// Like [`Cluster::found`], with an operator's consent to a cluster beside the `ignored` ones.
+    /// Like [`Cluster::bootstrap`], with an operator's consent to a cluster beside the `ignored` ones.
     fn bootstrap_ignoring<'a>(
         &'a self,
         _ignored: &'a [String],
         timeout: Duration,
     ) -> BoxFuture<'a, Result<(), MembershipError>> {
-        self.found(timeout)
+        self.bootstrap(timeout)
     }
 
     /// Sends a join request for this waiting node to the members at these addresses.
@@ -249,12 +249,7 @@ pub trait Cluster: Send + Sync + 'static {
     }
 
     /// Checks readiness. The error describes what the node is waiting for.
-    fn check_readiness(&self) -> Result<(), ProbeError> {
-        self.ready().map_err(ProbeError::Other)
-    }
-
-    /// Same as [`Cluster::check_readiness`], with the error as text.
-    fn ready(&self) -> Result<(), String>;
+    fn check_readiness(&self) -> Result<(), ProbeError>;
 }
 
 impl Cluster for Handle {
@@ -339,7 +334,7 @@ impl Cluster for Handle {
         Handle::peer_addresses(self)
     }
 
-    fn survey<'a>(
+    fn query_members<'a>(
         &'a self,
         query: &'a str,
         timeout: Duration,
@@ -411,7 +406,7 @@ impl Cluster for Handle {
         Handle::membership(self)
     }
 
-    fn found(&self, timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>> {
+    fn bootstrap(&self, timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>> {
         Handle::bootstrap(self, timeout).boxed()
     }
 
@@ -458,11 +453,7 @@ impl Cluster for Handle {
                     .to_owned(),
             }
             .into()),
-            Err(error) => Err(ProbeError::Other(chain(&error))),
+            Err(error) => Err(ProbeError::Unreadable(chain(&error))),
         }
-    }
-
-    fn ready(&self) -> Result<(), String> {
-        Cluster::check_readiness(self).map_err(|error| error.to_string())
     }
 }

@@ -54,6 +54,8 @@ pub struct Error {
     pub kind: Kind,
     /// A stable snake_case identifier for scripts to match on.
     pub code: Cow<'static, str>,
+    /// Distinguishes errors that share a code.
+    pub subcode: Option<&'static str>,
     /// A human-readable message: what was attempted, what went wrong and what to do.
     pub detail: String,
     /// The JSON pointer of the invalid field, if a single field caused the error.
@@ -71,6 +73,7 @@ impl Error {
         Self {
             kind,
             code: code.into(),
+            subcode: None,
             detail: detail.into(),
             pointer: None,
             audited: false,

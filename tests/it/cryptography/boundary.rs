@@ -117,7 +117,7 @@ const RESTRICTED_CODE: &[(&str, &[&str], &str)] = &[
     ("CryptoMode", &["src/keys/src/aws_http/standard.rs"], "use `aws_config`"),
     ("PkceCodeChallenge", &[], "use `oidc::pkce`"),
     ("SecretKey::generate", &[], "use `random::fill`"),
-    (".verifying_key()", &[], "use `released_key::public_key`"),
+    (".verifying_key()", &[], "use `ed25519::KeyPair`"),
     (".verify_strict(", &[], "use `ed25519::verify`"),
     ("encrypt_with_counter_nonce", &["src/keys/src/stream.rs"], "use `aead::encrypt`"),
     (

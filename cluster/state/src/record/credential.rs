@@ -49,11 +49,6 @@ pub struct ApiToken {
 }
 
 impl ApiToken {
-    /// Whether this person created or last rotated the token, directly or through other tokens.
-    pub fn is_created_by(&self, person: &PersonId) -> bool {
-        self.creator.as_ref().and_then(Identity::person) == Some(person)
-    }
-
     /// Returns the name in the audit log. Provider IDs can't contain spaces, so it never collides with a user.
     pub fn principal(&self) -> String {
         match &self.id.org {

@@ -33,13 +33,8 @@ impl ExportFormat {
         }
     }
 
-    /// Serializes a batch of entries as lines.
-    pub fn lines(self, entries: impl Iterator<Item = AuditEntryView>) -> io::Result<Vec<u8>> {
-        self.marked_lines(entries, None)
-    }
-
-    /// Returns the text that precedes [`Self::marked_lines`].
-    pub fn marked_preamble(self, banner: Option<&str>) -> String {
+    /// Returns the text that precedes [`Self::lines`].
+    pub fn preamble(self, banner: Option<&str>) -> String {
         let (_, _, preamble) = self.framing();
         match (self, banner) {
             (Self::Csv, Some(_)) => format!("{},{BANNER_FIELD}\r\n", preamble.trim_end()),
@@ -47,9 +42,9 @@ impl ExportFormat {
         }
     }
 
-    /// Like [`Self::lines`], with the classification banner's text as the last column of CSV. A line of JSON stays
-    /// the entry that was hashed.
-    pub fn marked_lines(
+    /// Serializes a batch of entries as lines, with the classification banner's text as the last column of CSV. A line of
+    /// JSON stays the entry that was hashed.
+    pub fn lines(
         self,
         entries: impl Iterator<Item = AuditEntryView>,
         banner: Option<&str>,

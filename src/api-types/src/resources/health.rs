@@ -25,6 +25,9 @@ pub struct HealthView {
     /// there is no active formation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub completeness: Option<CompletenessStatus>,
+    /// True if the node isn't ready because it has no contact with a leader; absent otherwise. Only in `/health`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub leaderless: bool,
 }
 
 /// Whether the node is healthy or degraded.

@@ -78,4 +78,8 @@ pub struct EventView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<DocumentVersion>>)]
     pub versions: Option<Box<RawValue>>,
+    /// `presence` for an event about a device, whose `kind` is `snapshot`. Absent for the events of documents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub event_type: Option<String>,
 }

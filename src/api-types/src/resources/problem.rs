@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::RequiredApproval;
+
 /// A problem document (RFC 9457), which describes why a request failed.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Problem {
@@ -21,6 +23,14 @@ pub struct Problem {
     /// The invalid fields, if the problem is in the request body.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<FieldProblem>,
+    /// The approval that the request lacked, in an `approval_required` error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub approval: Option<RequiredApproval>,
+    /// Distinguishes errors that share a `code`: `unknown_parameter` or `unknown_credential`. More may be added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub subcode: Option<String>,
 }
 
 /// A validation error for one field.

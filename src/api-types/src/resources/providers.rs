@@ -34,6 +34,9 @@ pub struct ProviderBody {
     /// optionally its certificate as PEM. It is stored encrypted and never returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_secret: Option<String>,
+    /// In an update: removes the stored client secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remove_client_secret: Option<bool>,
     #[serde(flatten)]
     pub settings: BTreeMap<String, Value>,
 }
@@ -122,10 +125,14 @@ pub struct ProviderCheckView {
     /// Whether the provider passed every check.
     pub ok: bool,
     pub findings: Vec<Finding>,
+    /// The texts of the findings that are warnings, without their prefix. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl From<Vec<Finding>> for ProviderCheckView {
     fn from(findings: Vec<Finding>) -> Self {
-        Self { ok: findings.iter().all(|finding| finding.ok), findings }
+        let warnings = findings.iter().filter_map(Finding::as_warning).map(str::to_owned).collect();
+        Self { ok: findings.iter().all(|finding| finding.ok), findings, warnings }
     }
 }

@@ -191,11 +191,11 @@ async fn export_audit(
     let Reply { value: export, index } =
         AuditSearches(&api.service.audit).export(&request.call, org, search).await?;
     let banner = api.service.settings.banner().await?.map(|banner| banner.text);
-    let preamble = format.marked_preamble(banner.as_deref());
+    let preamble = format.preamble(banner.as_deref());
     let progress = (export, banner, permit);
     let parts = stream::try_unfold(progress, move |(mut export, banner, permit)| async move {
         let page = export.next().await.map_err(io::Error::other)?;
-        let lines = page.map(|page| format.marked_lines(views(page), banner.as_deref()));
+        let lines = page.map(|page| format.lines(views(page), banner.as_deref()));
         lines.map(|lines| lines.map(|lines| (lines, (export, banner, permit)))).transpose()
     });
     let (media_type, extension, _) = format.framing();

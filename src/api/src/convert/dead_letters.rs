@@ -1,6 +1,6 @@
 //! Conversions for dead letters.
 
-use peat_gateway_api_types::{AnswerHeaderView, Choice, OpenedLetterView};
+use peat_gateway_api_types::{AnswerHeaderView, Choice, EventView, OpenedLetterView};
 use peat_gateway_control::Error;
 use peat_gateway_control::sinks::dead_letters::DeadLetterWithEvent;
 use peat_gateway_state::ids::{AppId, DocumentKey};
@@ -15,7 +15,11 @@ pub(crate) fn dead_letter_with_event(
     let headers = dead_letter.answer_headers.take().into_iter().flatten();
     let answer_headers =
         headers.map(|ResponseHeader { name, value }| AnswerHeaderView { name, value }).collect();
-    OpenedLetterView { letter: dead_letter.into(), event: event_view(event).view, answer_headers }
+    OpenedLetterView {
+        letter: dead_letter.into(),
+        event: EventView { event_type: None, ..event_view(event) },
+        answer_headers,
+    }
 }
 
 /// Validates a selection, so that an empty one never selects all dead letters by accident.

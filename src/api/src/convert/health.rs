@@ -17,5 +17,13 @@ pub(crate) fn health_view(ready: Result<(), String>, current: Vec<Problem>) -> H
         }
     }
     let version = env!("CARGO_PKG_VERSION").to_owned();
-    HealthView { status, version, reason: ready.err(), alarms, problems, completeness: None }
+    HealthView {
+        status,
+        version,
+        reason: ready.err(),
+        alarms,
+        problems,
+        completeness: None,
+        leaderless: false,
+    }
 }

@@ -3,27 +3,17 @@
 use peat_gateway_api_types::EventView;
 use peat_gateway_control::organizations::journal::Event;
 use peat_gateway_state::record::PRESENCE_ACTOR;
-use serde::Serialize;
 use serde_json::value::RawValue;
 
-/// An event, with the field that the released [`EventView`] can't gain.
-#[derive(Serialize)]
-pub(crate) struct NamedEvent {
-    #[serde(flatten)]
-    pub(crate) view: EventView,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    event_type: Option<&'static str>,
-}
-
 /// Describes an event, keeping its content's JSON text unchanged.
-pub(crate) fn event_view(event: Event) -> NamedEvent {
-    let event_type = (event.actor_id == PRESENCE_ACTOR).then_some("presence");
+pub(crate) fn event_view(event: Event) -> EventView {
+    let event_type = (event.actor_id == PRESENCE_ACTOR).then(|| "presence".to_owned());
     let diverged = event.provenance.as_ref().map(|provenance| provenance.diverged);
     let (received_from, versions) = event
         .provenance
         .map(|provenance| (provenance.received_from, provenance.versions))
         .unwrap_or_default();
-    let view = EventView {
+    EventView {
         event_id: event.event_id,
         sequence: event.sequence,
         document_sequence: event.document_sequence,
@@ -39,6 +29,6 @@ pub(crate) fn event_view(event: Event) -> NamedEvent {
         versions: versions.and_then(|text| RawValue::from_string(text).ok()),
         patches: RawValue::from_string(event.patches_text)
             .expect("the text was validated as JSON when the event was read"),
-    };
-    NamedEvent { view, event_type }
+        event_type,
+    }
 }

@@ -8,8 +8,16 @@ use zeroize::Zeroizing;
 
 /// Returns the changes. If `idp_id` and `kind` are allowed, the caller must take them out first.
 pub(crate) fn provider_changes(body: ProviderBody) -> Result<Changes, Error> {
-    let ProviderBody { idp_id, kind, display_name, enabled, used_for, client_secret, settings } =
-        body;
+    let ProviderBody {
+        idp_id,
+        kind,
+        display_name,
+        enabled,
+        used_for,
+        client_secret,
+        remove_client_secret,
+        settings,
+    } = body;
     if idp_id.is_some() || kind.is_some() {
         let pointer = if kind.is_some() { "/kind" } else { "/idp_id" };
         return Err(Error::field(
@@ -22,7 +30,12 @@ pub(crate) fn provider_changes(body: ProviderBody) -> Result<Changes, Error> {
     let client_secret = client_secret.map_err(|error| {
         Error::field("invalid_provider", "/client_secret", format!("client_secret is {error}"))
     })?;
-    Ok(Changes { display_name, enabled, used_for, client_secret, settings })
+    let removes_client_secret = remove_client_secret == Some(true);
+    if removes_client_secret && client_secret.is_some() {
+        let detail = "remove_client_secret excludes client_secret";
+        return Err(Error::field("invalid_provider", "/remove_client_secret", detail));
+    }
+    Ok(Changes { display_name, enabled, used_for, client_secret, removes_client_secret, settings })
 }
 
 /// Describes a provider with the gateway's URLs for it.

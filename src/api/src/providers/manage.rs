@@ -1,10 +1,10 @@
 //! `/orgs/{org_id}/idps` and `/access/idps`: the same routes for an organization and for the platform.
 
 use axum::extract::State;
-use peat_gateway_api_types::{Finding, ProviderBody, ProviderCheckView, ProviderView};
+use peat_gateway_api_types::{ProviderBody, ProviderCheckView, ProviderView};
 use peat_gateway_control::Reply;
 use peat_gateway_control::providers::StoredProvider;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use utoipa::openapi::Paths;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -176,22 +176,6 @@ async fn delete_provider(
     Ok(ApiResponse::no_content(reply))
 }
 
-/// The results of a check, with the field that the released [`ProviderCheckView`] can't gain.
-#[derive(Serialize)]
-struct CheckResponse {
-    #[serde(flatten)]
-    check: ProviderCheckView,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
-}
-
-impl From<Vec<Finding>> for CheckResponse {
-    fn from(findings: Vec<Finding>) -> Self {
-        let warnings = findings.iter().filter_map(Finding::as_warning).map(str::to_owned).collect();
-        Self { check: findings.into(), warnings }
-    }
-}
-
 /// Tests an identity provider from this node, and describes any problems.
 #[utoipa::path(
     post,
@@ -203,7 +187,7 @@ async fn check_provider(
     State(api): State<Api>,
     Ids(named): Ids<ProviderPath>,
     request: WriteRequest<Empty>,
-) -> HandlerResult<CheckResponse> {
+) -> HandlerResult<ProviderCheckView> {
     let reply =
         api.service.providers.check(&request.call, named.org_id.as_deref(), &named.idp_id).await?;
     Ok(ApiResponse::of(reply, Into::into))

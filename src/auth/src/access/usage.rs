@@ -128,12 +128,6 @@ impl Authenticator {
         });
     }
 
-    /// Returns a warning if this node accepted the admin token within the last hour even though a person or
-    /// group has the platform administrator role. Until then, the token is the normal way to sign in.
-    pub async fn admin_token_notice(&self) -> Option<String> {
-        self.admin_token_problem().await.map(|problem| problem.to_string())
-    }
-
     /// Returns the warning of [`Authenticator::admin_token_notice`] as a problem.
     pub async fn admin_token_problem(&self) -> Option<Problem> {
         let used_at = self.usage.admin_token_used_at.load(Ordering::Relaxed);

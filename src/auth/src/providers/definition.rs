@@ -37,6 +37,8 @@ pub struct Changes {
     pub used_for: Option<Vec<UsedFor>>,
     /// The OpenID client secret.
     pub client_secret: Option<Secret>,
+    /// Whether an update removes the stored client secret.
+    pub removes_client_secret: bool,
     /// Kind-specific settings by name. `null` resets a setting to its default.
     pub settings: BTreeMap<String, Value>,
 }

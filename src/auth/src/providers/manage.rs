@@ -1,13 +1,11 @@
 //! Creates, reads, updates, checks and deletes providers. An `org` of `None` means the platform.
 
-use peat_gateway_api_types::REMOVE_CLIENT_SECRET;
 use peat_gateway_config::Secret;
 use peat_gateway_identity::Finding;
 use peat_gateway_state::command::{ChangeAccess, PutProvider};
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::record::SealedSecret;
 use peat_gateway_state::{Outcome, query};
-use serde_json::Value;
 
 use super::cache::secret_binding;
 use super::definition::{changed, invalid, read_protocol};
@@ -108,7 +106,7 @@ impl Providers {
         call: &Call,
         org: Option<&str>,
         id: &str,
-        mut changes: Changes,
+        changes: Changes,
         expected_revision: Option<u64>,
     ) -> Result<Reply<StoredProvider>, Error> {
         let name = provider_name(call, Operation::ChangeProvider, org, id)?;
@@ -119,7 +117,7 @@ impl Providers {
             let detail = "the provider has no such revision; read it again";
             return Err(Error::new(Kind::PreconditionFailed, "precondition_failed", detail));
         }
-        let removes_secret = take_removal(&mut changes)? && before.definition.has_secret;
+        let removes_secret = changes.removes_client_secret && before.definition.has_secret;
         let mut kept = before.definition.clone();
         kept.has_secret &= !removes_secret;
         let old = &before.definition.protocol;
@@ -292,17 +290,6 @@ impl Providers {
             return Err(Error::new(Kind::Conflict, "from_configuration", detail));
         }
         Ok(found)
-    }
-}
-
-/// Takes the field that removes the client secret out of an update's settings, and returns its value.
-fn take_removal(changes: &mut Changes) -> Result<bool, Error> {
-    match changes.settings.remove(REMOVE_CLIENT_SECRET) {
-        None | Some(Value::Null | Value::Bool(false)) => Ok(false),
-        Some(Value::Bool(true)) if changes.client_secret.is_none() => Ok(true),
-        Some(_) => {
-            Err(invalid(REMOVE_CLIENT_SECRET, "must be a boolean, and excludes client_secret"))
-        }
     }
 }
 

@@ -52,11 +52,9 @@ impl CredentialVerifier {
                 saml::Verifier::new(providers, name, settings, keys, fetcher)
                     .map(|saml| Self::Saml(saml.into()))
             }
-            Protocol::Certificate(settings) => {
-                certificate::Checker::from_settings(settings, fetcher)
-                    .map(|verifier| Self::Certificate(verifier.into()))
-                    .map_err(invalid_setting)
-            }
+            Protocol::Certificate(settings) => certificate::Checker::new(settings, fetcher)
+                .map(|verifier| Self::Certificate(verifier.into()))
+                .map_err(invalid_setting),
             #[cfg(not(all(feature = "oidc", feature = "saml-protocol")))]
             other => {
                 let why = peat_gateway_host::missing_feature::missing_feature(other.kind().name());
@@ -150,12 +148,7 @@ impl CredentialVerifier {
         match self {
             #[cfg(feature = "oidc")]
             Self::Oidc(oidc) => Ok(oidc
-                .finish_with_tokens(
-                    &attempt,
-                    fields.required("code")?,
-                    fields.get("iss"),
-                    unix_ms(),
-                )
+                .finish(&attempt, fields.required("code")?, fields.get("iss"), unix_ms())
                 .await?),
             #[cfg(feature = "saml-protocol")]
             Self::Saml(saml) => {

@@ -35,19 +35,11 @@ use crate::sinks::credentials::SecretText;
 /// Number of random bytes in a generated hash key.
 const GENERATED_KEY_BYTES: usize = 32;
 
-/// Validates a sink's redacted fields.
+/// Validates a sink's redacted fields, together with the list of the only fields to keep.
 ///
 /// # Errors
 /// There are too many fields, or one is too long, is malformed, or is in both lists.
-pub fn validate(redaction: &Redaction) -> Result<(), Invalid> {
-    validate_keeping(&[], redaction)
-}
-
-/// Like [`validate`], together with the list of the only fields to keep.
-///
-/// # Errors
-/// As for [`validate`].
-pub fn validate_keeping(keep: &[String], redaction: &Redaction) -> Result<(), Invalid> {
+pub fn validate(keep: &[String], redaction: &Redaction) -> Result<(), Invalid> {
     Fields::parse(keep, redaction).map(drop)
 }
 

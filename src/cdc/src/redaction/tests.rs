@@ -153,10 +153,10 @@ fn a_long_key_above_many_hashes_does_not_multiply_the_output() {
 fn invalid_fields_are_rejected() {
     let long = "a".repeat(257);
     for field in ["", " ", "a..b", "a.", r"a\", "ssn*", "crew[0].name", "a,b", "$.a", &long] {
-        assert!(validate(&redaction(&[field], &[])).is_err(), "{field}");
+        assert!(validate(&[], &redaction(&[field], &[])).is_err(), "{field}");
     }
-    assert!(validate(&redaction(&["a.b"], &[" a . b"])).is_err());
-    assert!(validate(&redaction(&["a"; 129], &[])).is_err());
+    assert!(validate(&[], &redaction(&["a.b"], &[" a . b"])).is_err());
+    assert!(validate(&[], &redaction(&["a"; 129], &[])).is_err());
     assert_eq!(text(redactor(&["a"; 128], &[]).document(br#"{"a":1}"#)), "{}");
     assert!(Redactor::keeping(&[], &redaction(&[], &["a"]), None).is_err());
     assert!(Redactor::keeping(&[], &redaction(&["a"], &[]), None).is_ok());

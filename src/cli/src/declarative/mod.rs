@@ -57,11 +57,6 @@ use crate::confirm::Warnings;
 use crate::output::{self, Format};
 use crate::{Connection, Exit, Failure, exit_of};
 
-/// The exit code of `diff` if the cluster differs from the files.
-const EXIT_DIFFERS: u8 = 8;
-/// The exit code of `apply` if a change is waiting for a second person, and all others were applied.
-const EXIT_PENDING: u8 = 9;
-
 /// The arguments of `export`.
 #[derive(Args, Debug)]
 pub struct ExportArguments {
@@ -163,7 +158,7 @@ pub(crate) async fn diff(arguments: DiffArguments) -> Result<(), Failure> {
     if plan.changes.is_empty() {
         Ok(())
     } else {
-        Err(Failure::with_code(EXIT_DIFFERS, "the cluster differs from the files"))
+        Err(Failure::new(Exit::Differs, "the cluster differs from the files"))
     }
 }
 
@@ -284,7 +279,7 @@ async fn execute(
     }
     if pending > 0 {
         let message = format!("{progress}; {pending} pending a second person's approval");
-        return Err(Failure::with_code(EXIT_PENDING, message));
+        return Err(Failure::new(Exit::ApprovalPending, message));
     }
     if applied == 0 { Ok(()) } else { report.line(&format!("Done: {progress}.")) }
 }

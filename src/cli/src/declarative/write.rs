@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use peat_gateway_api_types::{
     self as api, ActApprovalBody, ApprovalAct, BindingBody, Credentials, FormationSpec,
-    NewOrganization, OrganizationPatch, ProviderBody, REMOVE_CLIENT_SECRET, SeekBody, SeekPosition,
-    SinkSpec, Spec as _, SpecUsage, Start, Status, TwoPersonRule,
+    NewOrganization, OrganizationPatch, ProviderBody, SeekBody, SeekPosition, SinkSpec, Spec as _,
+    SpecUsage, Start, Status, TwoPersonRule,
 };
 use peat_gateway_client::requests::{self, specs};
 use peat_gateway_client::{Client, Error, Request};
@@ -264,7 +264,7 @@ impl Writer<'_> {
         let mut body = provider_body(provider, stored, secrets);
         let removes_secret = !self.change.secrets.removed.is_empty();
         if removes_secret {
-            body.settings.insert(REMOVE_CLIENT_SECRET.to_owned(), true.into());
+            body.remove_client_secret = Some(true);
         }
         let request = match (self.org, stored) {
             ("", None) => requests::create_provider_of_platform(&body),
@@ -356,6 +356,7 @@ pub(super) fn provider_body(
         enabled: Some(provider.enabled),
         used_for: provider.used_for.clone(),
         client_secret: secrets.client_secret(),
+        remove_client_secret: None,
         settings,
     }
 }

@@ -27,19 +27,12 @@ impl Snapshots {
         Self { cluster, rejections }
     }
 
-    /// Returns a snapshot of this node's state with the requested consistency, ready to be written.
+    /// Returns a snapshot of this node's state with the requested consistency, for a client that supports cluster versions
+    /// up to `version_max`.
     ///
     /// # Errors
     /// The caller isn't allowed to save snapshots, or the read can't be served.
-    pub async fn export(&self, call: &Call) -> Result<Reply<SnapshotSource>, Error> {
-        self.export_for(call, u16::MAX).await
-    }
-
-    /// Like [`Snapshots::export`], for a client that supports cluster versions up to `version_max`.
-    ///
-    /// # Errors
-    /// Same as [`Snapshots::export`].
-    pub async fn export_for(
+    pub async fn export(
         &self,
         call: &Call,
         version_max: u16,

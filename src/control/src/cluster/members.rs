@@ -53,7 +53,7 @@ impl Members {
     /// `already_in_a_cluster`; unavailable if other initial members are missing.
     pub async fn bootstrap(&self, call: &Call) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::ChangeMembers, Resource::Platform)?;
-        self.cluster.found(CHANGE_TIMEOUT).await?;
+        self.cluster.bootstrap(CHANGE_TIMEOUT).await?;
         Ok(Reply { value: (), index: self.store.applied_index() })
     }
 

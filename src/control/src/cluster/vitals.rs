@@ -128,7 +128,7 @@ impl Nodes {
             serde_json::from_str(&text)
                 .map_err(|error| format!("failed to parse the node's response: {error}"))
         };
-        let mut members = self.cluster.survey(&query, RESPONSE_TIMEOUT).await;
+        let mut members = self.cluster.query_members(&query, RESPONSE_TIMEOUT).await;
         members.sort_by(|one, other| one.name.cmp(&other.name));
         let value = members.into_iter().map(|MemberResponse { node_id, name, answer }| {
             MemberResponse { node_id, name, answer: answer.and_then(read) }

@@ -29,20 +29,6 @@ const SAMPLED_BYTES_MAX: u64 = 256 << 10;
 type SealedKey = ([u8; 16], SealedSecret);
 
 impl Documents {
-    /// Like [`Documents::get`], with decoded content. A decrypted read has an audit entry of its own.
-    ///
-    /// # Errors
-    /// `not_found`, and `decryption_failed` if the formation's key is missing or wrong.
-    pub async fn get_decoded(
-        &self,
-        call: &Call,
-        ids: (&str, &str),
-        key: &str,
-        rendering: (ReadOptions, Decoding),
-    ) -> Result<Reply<DocumentView>, Error> {
-        self.get_as_of(call, ids, key, rendering, None).await
-    }
-
     /// Like [`Documents::get_decoded`]. With `at`, a Unix time in ms, it ignores `options` and returns the version that
     /// was current then.
     ///

@@ -7,19 +7,6 @@ use super::Documents;
 use crate::{Call, Error, Page, Reply};
 
 impl Documents {
-    /// Returns a document's changes with numbers less than `before`, newest first.
-    pub async fn list_changes(
-        &self,
-        call: &Call,
-        formation: (&str, &str),
-        key: &str,
-        before: Option<usize>,
-        limit: usize,
-    ) -> Result<Reply<Vec<DocumentChange>>, Error> {
-        let Reply { value, index } = self.changes_page(call, formation, key, before, limit).await?;
-        Ok(Reply { value: value.items, index })
-    }
-
     /// Like [`Documents::list_changes`], and also returns whether earlier changes are retained.
     pub async fn changes_page(
         &self,

@@ -3,12 +3,13 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_api_types::{RenewalGrace, RotationBody, RotationView, SecretText};
+use peat_gateway_crypto::ed25519::KeyPair;
 use peat_gateway_crypto::random;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_keys::SecretKind;
 use peat_gateway_mesh::certificate::{Claims, MeshCertificate};
 use peat_gateway_mesh::genesis::Genesis;
-use peat_gateway_mesh::identity::{SigningKey, endpoint_id};
+use peat_gateway_mesh::identity::endpoint_id;
 use peat_gateway_state::command::{
     ChangeTrust, Extension, REISSUED_MAX, Reissue, RotationStart, TrustChange,
 };
@@ -174,7 +175,7 @@ fn successor(old: &Genesis, body: &RotationBody) -> Result<Genesis, Error> {
         new = new.with_shared_key(Zeroizing::new(key.to_vec())).map_err(Error::internal)?;
     }
     if body.authority {
-        new = new.with_authority(SigningKey::from_bytes(&*random()?));
+        new = new.with_authority(KeyPair::from_seed(&*random()?));
     }
     Ok(new)
 }

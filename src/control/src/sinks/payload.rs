@@ -70,7 +70,7 @@ impl PayloadSettings {
         if fields.is_empty() && options.keep_fields.is_empty() {
             return Ok(());
         }
-        redaction::validate_keeping(&options.keep_fields, &fields)
+        redaction::validate(&options.keep_fields, &fields)
             .map_err(|invalid| invalid_field(INVALID_REDACTION, "", invalid))?;
         if !self.unwrap_value {
             let detail = "redaction requires unwrap_value, because fields inside peat-node's wrapper would \

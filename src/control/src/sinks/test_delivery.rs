@@ -5,7 +5,7 @@ use std::time::Instant;
 use peat_gateway_api_types::{SinkRoute, SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
 use peat_gateway_cdc::sinks::{Failure, Kind as _, OpenContext, Settings};
-use peat_gateway_cdc::{attempt_log, test_event_with};
+use peat_gateway_cdc::{attempt_log, test_event};
 use peat_gateway_state::audit::destination;
 use peat_gateway_state::audit_text::AuditTarget;
 use peat_gateway_state::ids::{AppId, OrgId};
@@ -107,7 +107,7 @@ impl Sinks {
             .unwrap_or_else(|| AppId::from_trusted("test"));
         let index = snapshot.index();
         drop(snapshot);
-        let events = [test_event_with(org, app, payload)];
+        let events = [test_event(org, app, payload)];
         let began = Instant::now();
         let credentials = credentials.unwrap_or_default();
         let opened = settings.open(&OpenContext {

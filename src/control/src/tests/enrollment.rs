@@ -7,6 +7,7 @@ mod revoking;
 use std::sync::atomic::Ordering;
 
 use ed25519_dalek::{Signer, SigningKey};
+use peat_gateway_crypto::ed25519::KeyPair;
 use peat_gateway_keys::{Kek, Keyring};
 use peat_gateway_mesh::bundle::CertificateBundle;
 use peat_gateway_mesh::certificate::MeshCertificate;
@@ -328,7 +329,9 @@ async fn field_signed_certificate_is_registered_and_revoked_with_its_issuer() {
         claims.node_id = "drone".to_owned();
         claims.mesh_id = mesh_id.to_owned();
         claims.permissions = peat_gateway_mesh::certificate::Permissions::RELAY;
-        MeshCertificate::issue(claims, &key(issuer)).unwrap().encode()
+        MeshCertificate::issue(claims, &KeyPair::from_seed(key(issuer).as_bytes()))
+            .unwrap()
+            .encode()
     };
     let mesh_id = MeshCertificate::decode(&lead.encoded).unwrap().claims().mesh_id.clone();
     let call = call();

@@ -1,7 +1,6 @@
 //! Ed25519, with the same signatures and the same verdicts as in the standard build.
 
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
-use ed25519_dalek::SigningKey;
 
 use crate::parameters::ed25519::{SEED_BYTES, SIGNATURE_BYTES, is_valid_key};
 
@@ -19,14 +18,6 @@ impl KeyPair {
     pub(crate) fn sign(&self, message: &[u8]) -> [u8; SIGNATURE_BYTES] {
         self.0.sign(message).as_ref().try_into().expect("a signature has 64 bytes")
     }
-}
-
-pub(crate) fn released_public_key(key: &SigningKey) -> [u8; 32] {
-    KeyPair::from_seed(key.as_bytes()).public_key()
-}
-
-pub(crate) fn sign_with_released_key(key: &SigningKey, message: &[u8]) -> [u8; SIGNATURE_BYTES] {
-    KeyPair::from_seed(key.as_bytes()).sign(message)
 }
 
 /// The module accepts points of small order, as RFC 8032 allows, so they are rejected before it is asked.

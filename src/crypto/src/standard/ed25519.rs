@@ -12,20 +12,12 @@ impl KeyPair {
     }
 
     pub(crate) fn public_key(&self) -> [u8; 32] {
-        released_public_key(&self.0)
+        self.0.verifying_key().to_bytes()
     }
 
     pub(crate) fn sign(&self, message: &[u8]) -> [u8; SIGNATURE_BYTES] {
-        sign_with_released_key(&self.0, message)
+        self.0.sign(message).to_bytes()
     }
-}
-
-pub(crate) fn released_public_key(key: &SigningKey) -> [u8; 32] {
-    key.verifying_key().to_bytes()
-}
-
-pub(crate) fn sign_with_released_key(key: &SigningKey, message: &[u8]) -> [u8; SIGNATURE_BYTES] {
-    key.sign(message).to_bytes()
 }
 
 pub(crate) fn verify(

@@ -1,5 +1,5 @@
 use super::array;
-use crate::{ed25519, released_key};
+use crate::ed25519;
 
 const SEED: &str = "4ccd089b28ff96da9db6c346ec114e0f5b8a319f35aba624da8cf6ed4fb8a6fb";
 const PUBLIC_KEY: &str = "3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c";
@@ -8,13 +8,10 @@ const SIGNATURE: &str = "92a009a9f0d4cab8720e820b5f642540a2b27b5416503f8fb376222
                                     085ac1e43e15996e458f3613d0f11d8c387b2eaeb4302aeeb00d291612bb0c00";
 
 #[test]
-fn both_key_types_match_test_2_of_rfc_8032() {
+fn a_key_matches_test_2_of_rfc_8032() {
     let key = ed25519::KeyPair::from_seed(&array(SEED));
     assert_eq!(key.public_key(), array(PUBLIC_KEY));
     assert_eq!(key.sign(MESSAGE), array(SIGNATURE));
-    let key = released_key::SigningKey::from_bytes(&array(SEED));
-    assert_eq!(released_key::public_key(&key), array(PUBLIC_KEY));
-    assert_eq!(released_key::sign(&key, MESSAGE), array(SIGNATURE));
 }
 
 #[test]

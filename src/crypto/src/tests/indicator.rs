@@ -11,7 +11,7 @@ use super::signatures::{EXPONENT, HASHES, MESSAGE, streamed, vector};
 use crate::cluster_token::{Form, Token};
 use crate::signature::{Curve, RsaPadding, RsaSigner, verify_curve, verify_rsa};
 use crate::streamed_signature::{PublicKey, Scheme};
-use crate::{aead, ed25519, kdf, mac, mode, random, released_key, sha256, tls};
+use crate::{aead, ed25519, kdf, mac, mode, random, sha256, tls};
 
 const KEY: [u8; 32] = [7; 32];
 
@@ -71,11 +71,6 @@ fn ed25519_is_approved() {
     let public_key = key.public_key();
     assert!(approved(|| ed25519::verify(&public_key, MESSAGE, &signature)));
     assert!(approved(|| verify_curve(Curve::Ed25519, &public_key, MESSAGE, &signature)));
-
-    let released = released_key::SigningKey::from_bytes(&KEY);
-    let (_, loading) = count_approved(|| released_key::public_key(&released));
-    let (_, signing) = count_approved(|| released_key::sign(&released, MESSAGE));
-    assert_eq!(signing, loading + 1);
 }
 
 #[test]

@@ -56,16 +56,8 @@ impl Checker {
     /// Creates a checker from the settings. Revocation is checked through `fetcher`, usually over plain HTTP.
     ///
     /// # Errors
-    /// [`Error::Misconfigured`], which names the invalid setting.
-    pub fn new(settings: &Settings, fetcher: Fetcher) -> Result<Self, Error> {
-        Ok(Self::from_settings(settings, fetcher)?)
-    }
-
-    /// Like [`Checker::new`], with the name of an invalid setting as a field.
-    ///
-    /// # Errors
     /// A setting is invalid.
-    pub fn from_settings(settings: &Settings, fetcher: Fetcher) -> Result<Self, InvalidSetting> {
+    pub fn new(settings: &Settings, fetcher: Fetcher) -> Result<Self, InvalidSetting> {
         let trust = TrustStore::new(settings)?;
         let sources = Sources::new(settings, trust.issuers(), fetcher)?;
         Ok(Self { settings: settings.clone(), trust: trust.into(), sources })

@@ -39,19 +39,9 @@ impl Checker {
         authorization_url(page, &self.settings, attempt).map(String::from)
     }
 
-    /// Redeems the authorization code from the callback. `issuer` is the response's `iss` parameter (RFC 9207).
+    /// Redeems the authorization code from the callback, and also returns the tokens that a session keeps. `issuer` is the
+    /// response's `iss` parameter (RFC 9207).
     pub async fn finish(
-        &self,
-        attempt: &Attempt,
-        code: &str,
-        issuer: Option<&str>,
-        now_ms: u64,
-    ) -> Result<Identity, Error> {
-        Ok(self.finish_with_tokens(attempt, code, issuer, now_ms).await?.0)
-    }
-
-    /// Like [`Checker::finish`], but also returns the tokens that a session keeps.
-    pub async fn finish_with_tokens(
         &self,
         attempt: &Attempt,
         code: &str,

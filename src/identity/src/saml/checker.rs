@@ -28,16 +28,8 @@ impl Checker {
     /// The provider posts responses to `acs_url`.
     ///
     /// # Errors
-    /// [`Error::Misconfigured`] if the metadata or another setting is invalid.
-    pub fn new(settings: &Settings, entity_id: &str, acs_url: &str) -> Result<Self, Error> {
-        Ok(Self::from_settings(settings, entity_id, acs_url)?)
-    }
-
-    /// Like [`Checker::new`], with the name of an invalid setting as a field.
-    ///
-    /// # Errors
     /// A setting is invalid.
-    pub fn from_settings(
+    pub fn new(
         settings: &Settings,
         entity_id: &str,
         acs_url: &str,

@@ -11,7 +11,7 @@ pub(crate) fn checker(authority: &TestCa, mut settings: Value) -> Result<Checker
     if settings["authorities_pem"].is_null() {
         settings["authorities_pem"] = authority.files.read("root.crt").into();
     }
-    Checker::new(&serde_json::from_value(settings).expect("known settings"), crate::fetcher())
+    Ok(Checker::new(&serde_json::from_value(settings).expect("known settings"), crate::fetcher())?)
 }
 
 pub(crate) async fn verify(checker: &Checker, pem: &str, later_ms: u64) -> Result<Identity, Error> {

@@ -16,7 +16,7 @@ fn checker(metadata: &str, name_attribute: Option<&str>) -> Result<Checker, Erro
     let settings = serde_json::json!({"metadata_xml": metadata, "name_attribute": name_attribute});
     let settings: Settings =
         serde_json::from_value(settings).expect("the other settings have defaults");
-    Checker::new(&settings, AUDIENCE, ACS_URL)
+    Ok(Checker::new(&settings, AUDIENCE, ACS_URL)?)
 }
 
 fn plain() -> String {

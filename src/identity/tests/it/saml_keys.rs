@@ -25,7 +25,7 @@ fn checker(provider: &SamlProvider, entity_id: &str, keys: &[&str]) -> Checker {
         "sign_requests": true, "assertion_encryption": "required", "name_id_format": "urn:format",
     });
     let settings = serde_json::from_value(settings).expect("settings");
-    Checker::new(&settings, entity_id, ACS_URL).and_then(|new| new.with_keys(&KEYS)).expect("valid")
+    Checker::new(&settings, entity_id, ACS_URL).expect("valid").with_keys(&KEYS).expect("valid")
 }
 
 fn read(checker: &Checker, xml: &str) -> Result<Identity, Rejection> {

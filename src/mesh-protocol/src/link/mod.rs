@@ -279,12 +279,6 @@ impl LinkSender {
         self.connection.set_max_concurrent_bi_streams(count.into());
     }
 
-    /// Returns whether the peer is still processing a sent frame, meaning that its side of the stream is open.
-    #[must_use]
-    pub fn is_peer_processing(&self) -> bool {
-        self.outbound.available_permits() < OUTBOUND_STREAMS_MAX
-    }
-
     /// Sends a frame on its own stream, and returns once QUIC has accepted all of it. Frames may be reordered.
     /// Blocks for as long as the peer doesn't read, so the caller must detect an unresponsive peer. Not
     /// cancel-safe: a canceled frame may arrive truncated.

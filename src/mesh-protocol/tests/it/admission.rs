@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use crate::support::vectors::{bytes, list, vector_file};
 use crate::support::wait::until;
-use ed25519_dalek::SigningKey;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use iroh::endpoint::{Connection, RecvStream, SendStream, presets};
 use iroh::{Endpoint, EndpointAddr, RelayMode, SecretKey, TransportAddr};
+use peat_gateway_crypto::ed25519::KeyPair;
 use peat_gateway_mesh::admission::{CLOSE_TIMEOUT, Enroll, NoResponse, REQUEST_TIMEOUT};
 use peat_gateway_mesh::bundle::CertificateBundle;
 use peat_gateway_mesh::certificate::{Permissions, Tier};
@@ -59,7 +59,7 @@ impl Enroll for TokenEnroller {
         &self,
         request: EnrollmentRequest,
         from: Option<SocketAddr>,
-    ) -> BoxFuture<'_, EnrollmentResponse> {
+    ) -> BoxFuture<'_, ExplainedResponse> {
         assert!(from.is_some_and(|from| from.ip().is_loopback()));
         self.requests.fetch_add(1, Ordering::Relaxed);
         let application = request.application();
@@ -80,7 +80,7 @@ impl Enroll for TokenEnroller {
             Decision::Denied { reason: "unknown token".to_owned() }
         };
         let timestamp_ms = application.timestamp_ms;
-        async move { EnrollmentResponse { decision, timestamp_ms } }.boxed()
+        async move { EnrollmentResponse { decision, timestamp_ms }.into() }.boxed()
     }
 
     fn refused(&self, why: &EnrollmentError, from: Option<SocketAddr>) {
@@ -98,8 +98,8 @@ impl Enroll for Recorded {
         &self,
         _request: EnrollmentRequest,
         _from: Option<SocketAddr>,
-    ) -> BoxFuture<'_, EnrollmentResponse> {
-        async { self.0.clone() }.boxed()
+    ) -> BoxFuture<'_, ExplainedResponse> {
+        async { self.0.clone().into() }.boxed()
     }
 
     fn refused(&self, why: &EnrollmentError, _from: Option<SocketAddr>) {
@@ -113,14 +113,6 @@ struct Postponing(String);
 
 impl Enroll for Postponing {
     fn enroll(
-        &self,
-        request: EnrollmentRequest,
-        from: Option<SocketAddr>,
-    ) -> BoxFuture<'_, EnrollmentResponse> {
-        self.enroll_explained(request, from).map(|explained| explained.response).boxed()
-    }
-
-    fn enroll_explained(
         &self,
         _request: EnrollmentRequest,
         _from: Option<SocketAddr>,
@@ -188,7 +180,7 @@ fn request(token: &str) -> EnrollmentRequest {
         token: Zeroizing::new(token.as_bytes().to_vec()),
         timestamp_ms: NOW_MS,
     };
-    EnrollmentRequest::sign(application, &SigningKey::from_bytes(&DEVICE_KEY)).unwrap()
+    EnrollmentRequest::sign(application, &KeyPair::from_seed(&DEVICE_KEY)).unwrap()
 }
 
 /// Opens a plain QUIC endpoint, as another implementation would.

@@ -2,7 +2,7 @@
 //! versions, and with generated values.
 
 use crate::support::vectors::{bytes, hex32, list, number, text, vector_file};
-use ed25519_dalek::SigningKey;
+use peat_gateway_crypto::ed25519::KeyPair;
 use peat_gateway_mesh::bundle::{CertificateBundle, Untrusted};
 use peat_gateway_mesh::certificate::{
     CertificateError, Claims, ID_BYTES_MAX, MeshCertificate, Permissions, Tier,
@@ -17,8 +17,8 @@ use zeroize::Zeroizing;
 
 const NOW_MS: u64 = 1_700_000_000_000;
 
-fn signing_key(file: &Value, name: &str) -> SigningKey {
-    SigningKey::from_bytes(&hex32(&file["keys"], name))
+fn signing_key(file: &Value, name: &str) -> KeyPair {
+    KeyPair::from_seed(&hex32(&file["keys"], name))
 }
 
 fn certificate(value: &Value, field: &str) -> MeshCertificate {
@@ -90,7 +90,7 @@ fn enrollment_requests_match_released_versions() {
             token: Zeroizing::new(bytes(case, "token")),
             timestamp_ms: number(case, "timestamp_ms"),
         };
-        let subject = SigningKey::from_bytes(&hex32(case, "subject_secret"));
+        let subject = KeyPair::from_seed(&hex32(case, "subject_secret"));
         let request = EnrollmentRequest::sign(application, &subject).unwrap();
         assert_eq!(*request.encode(), bytes(case, "encoded"));
         let parts = [bytes(case, "signed_bytes"), bytes(case, "signature")].concat();
@@ -159,9 +159,9 @@ fn chain_is_trusted_only_if_added_from_the_root_down() {
     assert!(bundle.add(delegated, NOW_MS).is_err());
 }
 
-fn claims(subject: &SigningKey, node_id: &str, permissions: Permissions) -> Claims {
+fn claims(subject: &KeyPair, node_id: &str, permissions: Permissions) -> Claims {
     Claims {
-        subject_key: subject.verifying_key().to_bytes(),
+        subject_key: subject.public_key(),
         mesh_id: "A1B2C3D4".to_owned(),
         node_id: node_id.to_owned(),
         tier: Tier::Edge,
@@ -175,7 +175,7 @@ fn claims(subject: &SigningKey, node_id: &str, permissions: Permissions) -> Clai
 fn self_signed_certificate_cannot_grant_authority_or_renew_a_member() {
     let file = vector_file("certificates");
     let mut bundle = bundle(&file);
-    let outsider = SigningKey::from_bytes(&[9; 32]);
+    let outsider = KeyPair::from_seed(&[9; 32]);
     let everything = claims(&outsider, "stranger", Permissions::AUTHORITY);
     let self_signed = MeshCertificate::issue(everything, &outsider).unwrap();
     assert!(self_signed.is_root() && self_signed.verify().is_ok());
@@ -195,8 +195,8 @@ fn forged_certificate_and_issuer_without_the_enroll_permission_are_rejected() {
     let forged = certificate(&list(&file, "decode_edge_cases")[1], "bytes");
     assert_eq!(bundle.add(forged, NOW_MS), Err(Untrusted::Forged(CertificateError::BadSignature)));
     let authority = signing_key(&file, "authority_secret");
-    let member = SigningKey::from_bytes(&[3; 32]);
-    let other = SigningKey::from_bytes(&[4; 32]);
+    let member = KeyPair::from_seed(&[3; 32]);
+    let other = KeyPair::from_seed(&[4; 32]);
     let ordinary = claims(&member, "member", Permissions::STANDARD | Permissions::ADMIN);
     bundle.add(MeshCertificate::issue(ordinary, &authority).unwrap(), NOW_MS).unwrap();
     let issued = claims(&other, "other", Permissions::STANDARD);
@@ -208,18 +208,14 @@ fn a_name_belongs_to_the_device_that_took_it_last_and_a_renamed_device_loses_its
     let file = vector_file("certificates");
     let mut bundle = bundle(&file);
     let authority = signing_key(&file, "authority_secret");
-    let first = SigningKey::from_bytes(&[3; 32]);
-    let second = SigningKey::from_bytes(&[4; 32]);
-    let mut add = |device: &SigningKey, node_id: &str| {
+    let first = KeyPair::from_seed(&[3; 32]);
+    let second = KeyPair::from_seed(&[4; 32]);
+    let mut add = |device: &KeyPair, node_id: &str| {
         let claims = claims(device, node_id, Permissions::STANDARD);
         bundle.add(MeshCertificate::issue(claims, &authority).unwrap(), NOW_MS).unwrap();
         ["a", "b", ""].map(|name| {
             let holder = bundle.validate_node_id(name, NOW_MS)?;
-            Some(if holder.claims().subject_key == first.verifying_key().to_bytes() {
-                1
-            } else {
-                2
-            })
+            Some(if holder.claims().subject_key == first.public_key() { 1 } else { 2 })
         })
     };
     assert_eq!(add(&first, "a"), [Some(1), None, None]);
@@ -231,7 +227,7 @@ fn a_name_belongs_to_the_device_that_took_it_last_and_a_renamed_device_loses_its
 
 #[test]
 fn overlong_fields_are_rejected_and_lengths_never_wrap() {
-    let key = SigningKey::from_bytes(&[3; 32]);
+    let key = KeyPair::from_seed(&[3; 32]);
     let longest = "n".repeat(ID_BYTES_MAX);
     let longer = "n".repeat(ID_BYTES_MAX + 1);
     MeshCertificate::issue(claims(&key, &longest, Permissions::STANDARD), &key).unwrap();
@@ -328,7 +324,7 @@ proptest! {
         let claims = Claims {
             subject_key, mesh_id, node_id, tier, permissions, issued_at_ms, expires_at_ms,
         };
-        let issued = MeshCertificate::issue(claims, &SigningKey::from_bytes(&issuer)).unwrap();
+        let issued = MeshCertificate::issue(claims, &KeyPair::from_seed(&issuer)).unwrap();
         let mut encoded = issued.encode();
         prop_assert!(MeshCertificate::decode(&encoded[..cut.index(encoded.len())]).is_err());
         encoded.push(0);
@@ -346,7 +342,7 @@ proptest! {
         let token = Zeroizing::new(token);
         let application = Application { mesh_id, node_id, requested_tier, token, timestamp_ms };
         let request =
-            EnrollmentRequest::sign(application, &SigningKey::from_bytes(&subject)).unwrap();
+            EnrollmentRequest::sign(application, &KeyPair::from_seed(&subject)).unwrap();
         let mut encoded = request.encode();
         prop_assert!(EnrollmentRequest::decode(&encoded[..cut.index(encoded.len())]).is_err());
         encoded.push(0);

@@ -6,7 +6,7 @@ use crate::support::vectors::{
 use automerge::transaction::Transactable as _;
 use automerge::{ActorId, AutoCommit, ROOT, ScalarValue};
 use bytes::Bytes;
-use ed25519_dalek::{Signer as _, SigningKey};
+use peat_gateway_crypto::ed25519::KeyPair;
 use peat_gateway_mesh::batch::{BATCH_KEY, SyncBatch};
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::credentials::Credentials;
@@ -45,7 +45,7 @@ fn genesis_derivation_and_encoding_match_released_versions() {
         for genesis in [created, decoded] {
             check_genesis(&genesis, case);
             assert_eq!(genesis.mesh_seed().as_slice(), hex32(case, "mesh_seed"));
-            assert_eq!(genesis.authority().to_bytes(), hex32(case, "authority_secret_key"));
+            assert_eq!(*genesis.authority().seed(), hex32(case, "authority_secret_key"));
             let device = DeviceId::of_public_key(&genesis.authority_public_key());
             assert_eq!(device.to_string(), text(case, "authority_device_id"));
             assert_eq!(*genesis.credentials().encode(), bytes(case, "credentials_encoded"));
@@ -67,7 +67,7 @@ fn external_authority_key_is_kept_and_not_derived() {
     let case = &file["external_authority"];
     let genesis = Genesis::decode(&bytes(case, "encoded")).unwrap();
     check_genesis(&genesis, case);
-    assert_eq!(genesis.authority().to_bytes(), hex32(case, "external_authority_secret"));
+    assert_eq!(*genesis.authority().seed(), hex32(case, "external_authority_secret"));
 }
 
 #[test]
@@ -102,14 +102,14 @@ fn check_root_certificate(genesis: &Genesis, recorded: &[u8]) {
 fn device_and_endpoint_identities_match_released_versions() {
     let file = vector_file("identity");
     for case in list(&file, "device_keypairs") {
-        let key = SigningKey::from_bytes(&hex32(case, "secret"));
+        let key = KeyPair::from_seed(&hex32(case, "secret"));
         check_device(&key, case);
-        let signature = key.sign(b"hello mesh").to_bytes().to_vec();
+        let signature = key.sign(b"hello mesh").to_vec();
         assert_eq!(signature, bytes(case, "sig_of_hello_mesh"));
     }
     for case in list(&file, "device_keypair_from_seed_hkdf_no_salt") {
         let key = signing_key_from_seed(&bytes(case, "seed"), text(case, "context"));
-        assert_eq!(key.to_bytes(), hex32(case, "secret"));
+        assert_eq!(*key.seed(), hex32(case, "secret"));
         check_device(&key, case);
     }
     for case in list(&file, "iroh_endpoint_from_formation_secret") {
@@ -130,8 +130,8 @@ fn device_and_endpoint_identities_match_released_versions() {
     }
 }
 
-fn check_device(key: &SigningKey, case: &Value) {
-    let public = key.verifying_key().to_bytes();
+fn check_device(key: &KeyPair, case: &Value) {
+    let public = key.public_key();
     assert_eq!(public, hex32(case, "public"));
     assert_eq!(DeviceId::of_public_key(&public).to_string(), text(case, "device_id"));
 }

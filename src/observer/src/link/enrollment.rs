@@ -48,14 +48,6 @@ impl Enroll for EnrollmentHandler {
         &self,
         request: EnrollmentRequest,
         from: Option<SocketAddr>,
-    ) -> BoxFuture<'_, EnrollmentResponse> {
-        self.enroll_explained(request, from).map(|explained| explained.response).boxed()
-    }
-
-    fn enroll_explained(
-        &self,
-        request: EnrollmentRequest,
-        from: Option<SocketAddr>,
     ) -> BoxFuture<'_, ExplainedResponse> {
         async move {
             let source = source(from);

@@ -14,6 +14,7 @@ use peat_gateway_control::enrollment::tokens::NewToken;
 use peat_gateway_control::enrollment::{Admission, Applicant};
 use peat_gateway_control::memory::Memory;
 use peat_gateway_control::{Call, Caller, Error, Kind, Service, Settings};
+use peat_gateway_crypto::ed25519::KeyPair;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_keys::{Kek, Keyring};
 use peat_gateway_mesh::admission::Enroll as _;
@@ -102,8 +103,10 @@ impl Gateway {
     }
 
     async fn submit(&self, device: u8, application: Application) -> Decision {
-        let request = EnrollmentRequest::sign(application, &key(device)).unwrap();
-        self.handler.enroll(request, Some(address(device))).await.decision
+        let request =
+            EnrollmentRequest::sign(application, &KeyPair::from_seed(key(device).as_bytes()))
+                .unwrap();
+        self.handler.enroll(request, Some(address(device))).await.response.decision
     }
 
     /// Enrolls a device over the mesh protocol, and returns the decision.
@@ -113,8 +116,12 @@ impl Gateway {
 
     /// Enrolls a device without a token over the mesh protocol, and returns why its request is pending.
     async fn pending_reason(&self, device: u8) -> Option<String> {
-        let request = EnrollmentRequest::sign(self.application(device, ""), &key(device)).unwrap();
-        let explained = self.handler.enroll_explained(request, Some(address(device))).await;
+        let request = EnrollmentRequest::sign(
+            self.application(device, ""),
+            &KeyPair::from_seed(key(device).as_bytes()),
+        )
+        .unwrap();
+        let explained = self.handler.enroll(request, Some(address(device))).await;
         assert_eq!(explained.response.decision, Decision::Pending);
         explained.pending_reason
     }

@@ -8,13 +8,14 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use crate::cluster::ProbeError;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use peat_gateway_cluster::backup::SnapshotError;
 use peat_gateway_cluster::{
     Changes, Committed, Consistency, MembershipChanged, MembershipCommand, MembershipError,
-    MembershipView, NodeStatus, NodeVersions, ProposeError, RaiseError, ReadIndexError, Role,
-    Upgrade, VersionRaised,
+    MembershipView, NodeStatus, NodeVersions, ProposeError, RaiseError, ReadIndexError,
+    ReadinessError, Role, Upgrade, VersionRaised,
 };
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::apply::{Effects, Overlay};
@@ -323,7 +324,7 @@ impl Cluster for Memory {
         MembershipView { index: 1, joint: false, removed: Vec::new() }
     }
 
-    fn found(&self, _timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>> {
+    fn bootstrap(&self, _timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>> {
         async { Ok(()) }.boxed()
     }
 
@@ -339,9 +340,9 @@ impl Cluster for Memory {
         (!self.has_no_leader.load(Ordering::Relaxed)).then_some(NODE)
     }
 
-    fn ready(&self) -> Result<(), String> {
+    fn check_readiness(&self) -> Result<(), ProbeError> {
         if self.has_no_leader.load(Ordering::Relaxed) {
-            Err("no leader was heard of".to_owned())
+            Err(ReadinessError::NoLeaderContact.into())
         } else {
             Ok(())
         }

@@ -53,8 +53,7 @@ impl Verifier {
     ) -> Result<Self, Error> {
         let [entity, callback, form_url] =
             ["metadata", "callback", "request"].map(|route| providers.url(route, name));
-        let mut checker =
-            Checker::from_settings(settings, &entity, &callback).map_err(invalid_setting)?;
+        let mut checker = Checker::new(settings, &entity, &callback).map_err(invalid_setting)?;
         if let Some(keys) = keys {
             let unusable = |error: identity::Error| {
                 Error::new(Kind::Invalid, "invalid_provider", error.to_string())

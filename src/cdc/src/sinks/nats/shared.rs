@@ -13,19 +13,11 @@ use crate::sinks::{Kind, validate_credentials};
 pub struct NatsConnection(Connection);
 
 impl NatsConnection {
-    /// Connects to one of the comma-separated servers in `url`, as the client `name`.
+    /// Connects to one of the comma-separated servers in `url`, as the client `name`, and to the JetStream of `domain`.
     ///
     /// # Errors
     /// Returns a human-readable reason that contains no credentials.
-    pub async fn open(url: &str, name: &str, credentials: SinkCredentials) -> Result<Self, String> {
-        Self::open_in_domain(url, name, None, credentials).await
-    }
-
-    /// Like [`NatsConnection::open`], for the JetStream of a domain.
-    ///
-    /// # Errors
-    /// Returns a human-readable reason that contains no credentials.
-    pub async fn open_in_domain(
+    pub async fn open(
         url: &str,
         name: &str,
         domain: Option<&str>,

@@ -121,7 +121,7 @@ pub(super) async fn seal(
     seal_domain: [u8; 16],
     key: &ed25519::KeyPair,
 ) -> Result<Vec<u8>, Error> {
-    let generated = Header::generate_for(cluster_version, keyring, seal_domain).await;
+    let generated = Header::generate(cluster_version, keyring, seal_domain).await;
     let (header, stream_key) = generated.map_err(unavailable)?;
     let encoded = codec::encode(content);
     let mut sealed = Vec::new();

@@ -9,7 +9,6 @@ mod release;
 use std::path::PathBuf;
 
 use peat_gateway_api_types::ReleaseEffect;
-use peat_gateway_api_types::query::ReleaseQuery;
 use peat_gateway_cdc::sinks::{Kind as _, Settings};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::query::{
@@ -102,14 +101,6 @@ impl Restore {
             }
         };
         self.store.read_blocking(call, list).await
-    }
-
-    /// Allows a restored cluster to deliver events and observe meshes. Idempotent.
-    ///
-    /// # Errors
-    /// `upgrade_held_back` if a member's build is too old to support the release, or `release_blocked`.
-    pub async fn release(&self, call: &Call) -> Result<Reply<()>, Error> {
-        self.release_with(call, ReleaseQuery::default()).await
     }
 }
 

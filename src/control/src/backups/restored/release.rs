@@ -19,12 +19,8 @@ impl Restore {
     /// With `force`, it overrides whatever blocks that. A recovered cluster, which isn't held, then stops waiting for its log.
     ///
     /// # Errors
-    /// As [`Restore::release`].
-    pub async fn release_with(
-        &self,
-        call: &Call,
-        options: ReleaseQuery,
-    ) -> Result<Reply<()>, Error> {
+    /// `upgrade_held_back` if a member's build is too old to support the release, or `release_blocked`.
+    pub async fn release(&self, call: &Call, options: ReleaseQuery) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
         let is_held = is_held(self.store.read_linearizable(0).await?.reader())?;
         if self.needs_upgrade(is_held) {
@@ -46,7 +42,7 @@ impl Restore {
         Ok(reply.map(drop))
     }
 
-    /// Fails as [`Restore::release_with`] would, but changes nothing.
+    /// Fails as [`Restore::release`] would, but changes nothing.
     ///
     /// # Errors
     /// As [`Restore::release`].

@@ -88,6 +88,7 @@ impl Imports {
             enabled: Some(given.enabled),
             used_for: Some(vec![UsedFor::Devices]),
             client_secret: Some(Secret::new(given.client_secret.expose())),
+            removes_client_secret: false,
             settings: settings.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(),
         };
         let put = self.providers.import_command(call, org, given.idp_id, changes).await?;

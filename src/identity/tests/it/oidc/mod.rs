@@ -18,7 +18,7 @@ const REDIRECT_URI: &str = "https://gateway.example";
 async fn sign_in(checker: &Checker) -> Result<Identity, Error> {
     let [redirect_uri, state, nonce] = [REDIRECT_URI, "s", "n"].map(str::to_owned);
     let attempt = Attempt { redirect_uri, state, nonce, verifier: [7; 32] };
-    checker.finish(&attempt, "code", None, NOW_MS).await
+    checker.finish(&attempt, "code", None, NOW_MS).await.map(|(identity, _)| identity)
 }
 
 fn basic() -> String {

@@ -155,7 +155,7 @@ impl World {
         self.model.pass(RESTORE_MS, self.site.observation.is_some());
         let rehearsal = service(&cluster);
         let mut log = rehearsal.restore.open_recovery_log(Some(self.site.destination()));
-        rehearsal.restore.release_with(&call(), options(true, false)).await.unwrap();
+        rehearsal.restore.release(&call(), options(true, false)).await.unwrap();
         let erased = ErasedDocument { erased_at: unix_ms(), ..ErasedDocument::default() };
         let record = RecoveryRecord {
             org_id: org(),
@@ -247,7 +247,7 @@ impl World {
         self.site.keep_applied();
         let checked = restore.check_release(&call(), options).await;
         require(self.site.keep_applied().is_empty(), 6, || "a dry run has an effect".to_owned())?;
-        let released = restore.release_with(&call(), options).await;
+        let released = restore.release(&call(), options).await;
         let is_readable = self.site.log == Log::Readable;
         let is_clear = is_readable && (replays_ambiguous || !self.model.may_be_ambiguous());
         let is_right =
