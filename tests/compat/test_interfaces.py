@@ -190,8 +190,7 @@ class Interfaces(unittest.TestCase):
     def test_settings(self) -> None:
         documented = {"gateway.bind", "PEAT_KEK", "PEAT_KEK_FILE"}
         self.assertLess(documented, set(reference.settings(gate.read("docs/reference/configuration.md"))))
-        kept = documented | {"cluster.writes_under_way_max", "PEAT_WRITES_UNDER_WAY_MAX"}
-        self.assertEqual(command_line.settings(run, kept | {"gateway.gone", "gone.bind", "PEAT_GONE"}).keys(), kept)
+        self.assertEqual(command_line.settings(run, documented | {"gateway.gone", "gone.bind", "PEAT_GONE"}).keys(), documented)
 
     def test_a_break_fails_the_gate_until_it_is_listed_or_recorded(self) -> None:
         interfaces = [gate.Interface("broken", lambda _: {}), gate.Interface("intact", lambda released: released)]

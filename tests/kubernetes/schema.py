@@ -108,10 +108,7 @@ def declared_settings():
     """Returns the Rust type of each of the gateway's variables."""
     folder = Path("src/config/src")
     sources = "".join(path.read_text() for path in sorted(folder.glob("*.rs")))
-    kinds = {variable: kind for kind, variable in re.findall(r'\w+: (\S+) = "[^"]*", "(PEAT_\w+)"', sources)}
-    # Renamed settings keep their former names.
-    renamed = re.findall(r'\("(PEAT_\w+)", "(PEAT_\w+)"\),', (folder / "setting.rs").read_text())
-    return kinds | {former: kinds[current] for former, current in renamed}
+    return {variable: kind for kind, variable in re.findall(r'\w+: (\S+) = "[^"]*", "(PEAT_\w+)"', sources)}
 
 
 def setting_rules():

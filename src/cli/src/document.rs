@@ -67,23 +67,6 @@ enum Verb {
         #[arg(long, conflicts_with_all = ["from", "until", "fields", "format"])]
         changes: bool,
     },
-    /// The same as `history --changes`
-    #[command(hide = true)]
-    Changes {
-        #[command(flatten)]
-        target: Target,
-        /// Maximum number of changes to list
-        #[arg(short = 'n', long, default_value_t = 50)]
-        lines: usize,
-    },
-    /// Like `history`, with each version's whole content
-    #[command(hide = true)]
-    Versions {
-        #[command(flatten)]
-        target: Target,
-        #[command(flatten)]
-        options: document_query::VersionOptions,
-    },
     /// Show why a document is deleted, and whether an erasure or a resolution is in progress
     Status(Target),
     /// End a document's divergence in favor of one version
@@ -246,12 +229,6 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .history(&context, document_query::DocumentRef { org, app: &app, key: &document })
                 .await;
         }
-        Verb::Versions { target, options } => {
-            let (app, document) = target.ids();
-            return options
-                .run(&context, document_query::DocumentRef { org, app: &app, key: &document })
-                .await;
-        }
         Verb::Count(selection) => {
             let request =
                 requests::count_documents(org, selection.app.id()).query(&selection.query());
@@ -332,8 +309,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 (Format::Json, _) => format!("{:#}\n", response.exact()),
             }
         }
-        Verb::Changes { target, lines }
-        | Verb::History { target, options: document_query::VersionOptions { lines, .. }, .. } => {
+        Verb::History { target, options: document_query::VersionOptions { lines, .. }, .. } => {
             let (app, document) = target.ids();
             let list = requests::list_document_changes(org, app, document);
             let page = |limit, before| list.clone().query(&DocumentChangesQuery { before, limit });

@@ -156,7 +156,7 @@ pub(super) struct DocumentRef<'t> {
 
 impl VersionOptions {
     /// Prints each version's content.
-    pub(super) async fn run(
+    async fn print_contents(
         self,
         context: &Context,
         target: DocumentRef<'_>,
@@ -180,7 +180,7 @@ impl VersionOptions {
         target: DocumentRef<'_>,
     ) -> Result<(), Failure> {
         if context.format == Format::Json || self.fields.is_some() || self.format.is_some() {
-            return self.run(context, target).await;
+            return self.print_contents(context, target).await;
         }
         let versions = self.fetch(context, target).await?;
         if versions.len() == 1 && self.from.is_none() && self.until.is_none() {

@@ -7,8 +7,7 @@ use clap::builder::{ArgPredicate, TypedValueParser};
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::query::{AffectedDevicesQuery, ScopeQuery};
 use peat_gateway_api_types::{
-    Access, EnrollmentBody, FormationSpec, FormationView, PeerView, PoliciesBody, Policy,
-    SecretText,
+    Access, EnrollmentBody, FormationSpec, FormationView, PoliciesBody, Policy, SecretText,
 };
 use peat_gateway_client::requests;
 use peat_gateway_client::requests::specs;
@@ -186,24 +185,12 @@ enum Verb {
     },
     /// Show whether content is missing, why, and how to fix it. Without --org, covers all organizations
     Completeness(FormationFilter),
-    /// List the keys that the gateway has seen; see `device list`
-    #[command(hide = true)]
-    Peers {
-        #[command(flatten)]
-        app: FormationArgument,
-    },
     /// Manage when each collection's documents expire, and how their versions are ordered
     #[command(subcommand)]
     Policy(policy::Verb),
     /// Manage the key with which the devices encrypt their documents
     #[command(subcommand)]
     ApplicationKey(decoding::KeyVerb),
-    /// The same as `device list --links`
-    #[command(hide = true)]
-    Links {
-        #[command(flatten)]
-        app: FormationArgument,
-    },
     /// Show or limit the traffic for catching up and for checks. Live writes and critical collections aren't limited
     Budget(links::Budget),
     /// Check devices for missed updates now, as fast as the link and the budget allow
@@ -263,15 +250,6 @@ const DETAIL_COLUMNS: &[Column] = columns! { FormationView:
     ("UNSIGNED UNTIL", enrollment.unsigned_until),
 };
 
-const PEER_COLUMNS: &[Column] = columns! { PeerView:
-    ("DEVICE", node_id),
-    ("ENDPOINT ID", peer_id),
-    ("ADDRESSES", addresses),
-    ("LAST SEEN", last_seen),
-    ("LAG (DOCUMENTS)", documents_behind),
-    ("CONNECTED SINCE", connected_since),
-};
-
 /// Runs the subcommand.
 ///
 /// # Errors
@@ -289,12 +267,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Completeness(_) => {
             unreachable!("handled above, because it needs no organization")
         }
-        Verb::Peers { app } => {
-            return context.list(requests::list_peers(org, app.id()), PEER_COLUMNS).await;
-        }
         Verb::Policy(verb) => return policy::run(&context, org, verb).await,
         Verb::ApplicationKey(verb) => return decoding::key(&context, org, verb).await,
-        Verb::Links { app } => return links::list(&context, org, &app.id()).await,
         Verb::Budget(budget) => return links::budget(&context, org, budget).await,
         Verb::Check(devices) => return links::check(&context, org, &devices).await,
         Verb::Dismiss(devices) => return links::dismiss(&context, org, &devices).await,

@@ -31,10 +31,10 @@ pub(super) fn cluster(given: &mut RawConfig, cluster: &Cluster, is_new: bool) {
         given.problem(format!("cluster.token: {problem}"));
     }
     certificates(given, cluster);
-    if !(4..=16_384).contains(&cluster.writes_under_way_max) {
+    if !(4..=16_384).contains(&cluster.writes_in_flight_max) {
         given.problem(format!(
             "cluster.writes_in_flight_max: {} is not between 4 and 16384",
-            cluster.writes_under_way_max
+            cluster.writes_in_flight_max
         ));
     }
     for (key, entries) in [

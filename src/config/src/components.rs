@@ -246,7 +246,7 @@ components! {
         /// Maximum number of in-flight client writes on this node, 4 to 16384. When several organizations are
         /// writing, each can use at most three quarters of the limit. Lower values reduce latency; very low
         /// values reduce throughput.
-        writes_under_way_max as writes_in_flight_max: u64 = "256", "PEAT_WRITES_IN_FLIGHT_MAX", "writes-in-flight-max";
+        writes_in_flight_max: u64 = "256", "PEAT_WRITES_IN_FLIGHT_MAX", "writes-in-flight-max";
         /// Maximum number of queued writes per organization on this node. Further writes are rejected with 429.
         writes_waiting_per_org_max: u64 = "1024", "PEAT_WRITES_WAITING_PER_ORG_MAX", "writes-waiting-per-org-max";
         /// Maximum number of queued writes across all organizations on this node. Further writes are rejected with 429.

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
-use super::setting::{FORMER_NAMES, Kind};
+use super::setting::Kind;
 use super::{SECTIONS, settings};
 
 /// Values from the command line, by key. For a secret, the value is a file path.
@@ -48,8 +48,6 @@ impl Args for Flags {
                         .help(help),
                     _ => arg.long(setting.flag).value_name(value_name(setting.kind)).help(help),
                 };
-                let former = FORMER_NAMES.iter().filter(|(_, current)| *current == setting.flag);
-                let arg = arg.aliases(former.map(|(former, _)| *former));
                 command = command.arg(arg.action(ArgAction::Set));
             }
         }

@@ -215,31 +215,6 @@ fn without_credentials(text: &str) -> String {
         None => text,
     }
 }
-
-/// Returns a setting's key: its field's name, unless the field declares another one with `as`.
-macro_rules! key {
-    ($section:literal, $field:ident) => {
-        concat!($section, ".", stringify!($field))
-    };
-    ($section:literal, $field:ident, $key:ident) => {
-        concat!($section, ".", stringify!($key))
-    };
-}
-pub(super) use key;
-
-/// Former names of renamed settings, as `(former, current)`: keys, variables and flags. They keep working, but
-/// only the current names are documented.
-pub(super) const FORMER_NAMES: [(&str, &str); 3] = [
-    ("cluster.writes_under_way_max", "cluster.writes_in_flight_max"),
-    ("PEAT_WRITES_UNDER_WAY_MAX", "PEAT_WRITES_IN_FLIGHT_MAX"),
-    ("writes-under-way-max", "writes-in-flight-max"),
-];
-
-/// Returns the current name of a key or variable.
-pub(super) fn current_name(name: &str) -> &str {
-    FORMER_NAMES.iter().find(|(former, _)| *former == name).map_or(name, |(_, current)| current)
-}
-
 /// Declares components: the structs, and their sections for flags, variables, file and reference.
 macro_rules! components {
     ($(
@@ -247,7 +222,7 @@ macro_rules! components {
         $name:ident in $section:literal {
             $(
                 $(#[doc = $doc:literal])+
-                $field:ident $(as $key:ident)?: $type:ty = $default:literal, $environment:literal, $flag:literal;
+                $field:ident: $type:ty = $default:literal, $environment:literal, $flag:literal;
             )+
         }
     )+) => {
@@ -263,7 +238,7 @@ macro_rules! components {
                     name: $section,
                     doc: concat!($($about),+),
                     settings: &[$( Setting {
-                        key: $crate::setting::key!($section, $field $(, $key)?),
+                        key: concat!($section, ".", stringify!($field)),
                         environment: $environment,
                         flag: $flag,
                         file_flag: concat!($flag, "-file"),
@@ -275,13 +250,13 @@ macro_rules! components {
 
                 /// Parses the component. Returns `None` after recording any problems.
                 pub(super) fn read(given: &mut RawConfig) -> Option<Self> {
-                    $( let $field = given.value::<$type>($crate::setting::key!($section, $field $(, $key)?), $default); )+
+                    $( let $field = given.value::<$type>(concat!($section, ".", stringify!($field)), $default); )+
                     Some(Self { $($field: $field?),+ })
                 }
 
                 /// Returns each setting's key and its value without secrets.
                 pub(super) fn redacted(&self) -> Vec<(&'static str, Option<String>)> {
-                    vec![$( ($crate::setting::key!($section, $field $(, $key)?), Value::redacted(&self.$field)) ),+]
+                    vec![$( (concat!($section, ".", stringify!($field)), Value::redacted(&self.$field)) ),+]
                 }
             }
         )+

@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 use super::duration::{self, Unit};
 use super::flags::Flags;
 use super::raw::{RawConfig, RawValue};
-use super::setting::{Kind, Setting, current_name};
+use super::setting::{Kind, Setting};
 use super::{SECTIONS, settings};
 
 /// Variables used by the CLI and by `dev`, which are not node settings.
@@ -65,7 +65,7 @@ pub(super) fn read_file(given: &mut RawConfig, path: &Path, text: &str) {
 
 fn read_key(given: &mut RawConfig, path: &Path, key: &str, value: &Toml) {
     let origin = format!("{} in {}", key, path.display());
-    if let Some(setting) = settings().find(|setting| setting.key == current_name(key)) {
+    if let Some(setting) = settings().find(|setting| setting.key == key) {
         match as_text(setting, value) {
             Ok(text) => given.put(setting.key, RawValue::Text(text.into()), origin),
             Err(expected) => {
@@ -133,11 +133,7 @@ pub(super) fn read_variables<'v>(
             continue;
         }
         let origin = format!("environment variable {name}");
-        if let Some(setting) = settings().find(|setting| setting.environment == current_name(name))
-        {
-            if setting.environment != name && has(setting.environment) {
-                given.problem(format!("{} and {name} are both set", setting.environment));
-            }
+        if let Some(setting) = settings().find(|setting| setting.environment == name) {
             let text = Zeroizing::new(value.clone());
             given.put(setting.key, RawValue::Text(text), origin);
         } else if let Some(setting) = secret_of_file_variable(name) {

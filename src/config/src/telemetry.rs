@@ -38,17 +38,8 @@ const CLIENT_TARGETS: [&str; 8] = [
     "redis",
     "tokio_postgres",
 ];
-/// Modules that once logged as `peat_gateway::MODULE`, with their current targets. Existing filters still name them.
-const MOVED_TARGETS: [(&str, &str); 8] = [
-    ("api", "peat_gateway_api"),
-    ("backup", "peat_gateway_backup"),
-    ("cdc", "peat_gateway_cdc"),
-    ("cli", "peat_gateway_mesh_node"),
-    ("http_client", "peat_gateway_net"),
-    ("keys", "peat_gateway_keys"),
-    ("mesh", "peat_gateway_observer"),
-    ("service", "peat_gateway_control"),
-];
+/// The name by which the manual selects the observer's messages.
+const MESH_TARGET: &str = "peat_gateway::mesh";
 
 /// Logging could not start.
 #[derive(Debug, Error)]
@@ -62,7 +53,7 @@ pub struct TelemetryError(String);
 pub fn start(log: &Log) -> Result<(), TelemetryError> {
     let quiet = if log.filter.contains("iroh") { "" } else { QUIET_TARGETS };
     let filter = EnvFilter::builder()
-        .parse(with_moved_targets(&log.filter) + quiet + &silenced_clients(&log.filter))
+        .parse(with_observer_target(&log.filter) + quiet + &silenced_clients(&log.filter))
         .map_err(|error| TelemetryError(error.to_string()))?;
     let warn = LevelFilter::WARN.into_level().expect("only `OFF` has no level");
     let is_json = log.format == "json";
@@ -79,24 +70,8 @@ pub fn start(log: &Log) -> Result<(), TelemetryError> {
     started.map_err(|error| TelemetryError(error.to_string()))
 }
 
-/// Returns `filter`, with a copy for the current target of each directive that names one of the [`MOVED_TARGETS`].
-fn with_moved_targets(filter: &str) -> String {
-    let moved = filter.split(',').filter_map(|directive| {
-        let path = directive.strip_prefix("peat_gateway::")?;
-        let end = path.find([':', '[', '=']).unwrap_or(path.len());
-        let (module, rest) = path.split_at(end);
-        let (_, target) = MOVED_TARGETS.iter().find(|(old, _)| *old == module)?;
-        Some(format!(",{target}{rest}"))
-    });
-    let filter = moved.fold(filter.to_owned(), |all, directive| all + &directive);
-    // Some modules of `control` are now in `auth`, under the same names. A filter that names `auth` knows that.
-    let split =
-        filter.split(',').filter_map(|directive| directive.strip_prefix("peat_gateway_control"));
-    if filter.contains("peat_gateway_auth") {
-        filter
-    } else {
-        split.fold(filter.clone(), |all, rest| format!("{all},peat_gateway_auth{rest}"))
-    }
+fn with_observer_target(filter: &str) -> String {
+    filter.replace(MESH_TARGET, "peat_gateway_observer")
 }
 
 /// Returns the directives that turn off the [`CLIENT_TARGETS`] that `filter` doesn't name.
@@ -188,17 +163,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn filters_that_name_a_moved_module_apply_to_its_crate() {
-        for (filter, added) in [
-            ("info,peat_gateway::mesh=debug", ",peat_gateway_observer=debug"),
-            ("peat_gateway::cdc::worker=off,warn", ",peat_gateway_cdc::worker=off"),
-            ("peat_gateway::service", ",peat_gateway_control,peat_gateway_auth"),
-            ("peat_gateway_control::providers=debug", ",peat_gateway_auth::providers=debug"),
-            ("peat_gateway_auth=off,peat_gateway_control=debug", ""),
-            ("peat_gateway::serve=debug,peat_gateway=info", ""),
-        ] {
-            assert_eq!(with_moved_targets(filter), format!("{filter}{added}"));
-        }
+    fn the_documented_target_for_meshes_selects_the_observer() {
+        let filter = with_observer_target("info,peat_gateway::mesh=debug,peat_gateway::serve=warn");
+        assert_eq!(filter, "info,peat_gateway_observer=debug,peat_gateway::serve=warn");
     }
 
     #[test]

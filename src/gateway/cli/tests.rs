@@ -54,7 +54,7 @@ fn client_commands_accept_options_in_any_position() {
         "peat-gateway document get alpha units:1 --org acme",
         "peat-gateway journal tail --follow --org acme",
         "peat-gateway audit verify --org acme",
-        "peat-gateway audit refused-devices --org acme --formation alpha -n 5",
+        "peat-gateway audit rejected-devices --org acme --formation alpha -n 5",
         "peat-gateway audit rejected-devices --org acme",
         "peat-gateway enrollment renew --org a --formation b --key-file k --certificate-file c",
         "peat-gateway cluster status",
@@ -76,18 +76,6 @@ fn client_commands_accept_options_in_any_position() {
         "peat-gateway dev --nodes 5 --data d --port 9000 --rate 7 --fresh --no-mesh --plain",
     ] {
         parse(line).unwrap_or_else(|error| panic!("{line}: {error}"));
-    }
-}
-
-#[test]
-fn former_names_of_commands_and_flags_keep_working() {
-    for (former, current) in [
-        ("sink letters list S --org a", "sink dead-letters list S --org a"),
-        ("role withdraw B", "role revoke B"),
-        ("serve --writes-under-way-max 8", "serve --writes-in-flight-max 8"),
-    ] {
-        let parsed = |line| format!("{:?}", parse(&format!("peat-gateway {line}")).unwrap());
-        assert_eq!(parsed(former), parsed(current));
     }
 }
 

@@ -426,7 +426,7 @@ fn cluster_config(config: &Config, stateful_set: Option<&StatefulSet>) -> Cluste
             orchestrator: stateful_set.map(StatefulSet::founders),
         },
         writes: WriteLimits {
-            under_way_max: permits(cluster.writes_under_way_max),
+            under_way_max: permits(cluster.writes_in_flight_max),
             waiting_per_organization_max: permits(cluster.writes_waiting_per_org_max),
             waiting_max: permits(cluster.writes_waiting_max),
             apply_lag_max: cluster.apply_lag_entries_max,

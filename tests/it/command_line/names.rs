@@ -124,11 +124,9 @@ fn tables_have_no_json(run: &dyn Fn(&str) -> CommandOutput) {
         ("sink credentials hook", "signing_secret"),
         ("sink attempts hook", "units:1"),
         ("formation get field", "STATIC PEERS"),
-        ("formation peers field", "127.0.0.1"),
-        ("formation peers field", "ENDPOINT ID"),
         ("journal tail", "value=ready"),
         ("document fields field units:1", "ready"),
-        ("document changes field units:1", "value=ready"),
+        ("document history field units:1 --changes", "value=ready"),
     ] {
         let table = run(line);
         assert!(table.stdout.contains(expected), "{line}: {table:?}");

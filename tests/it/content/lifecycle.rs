@@ -206,7 +206,7 @@ fn a_new_formation_deletes_a_marked_document_but_keeps_its_history() {
         fixture.ok("formation policy set field orders --keep-versions 1d");
         assert_eq!(fixture.ok("formation policy list field")["peat_defaults"], true);
         let mut unit = fixture.mesh_node(&[]);
-        let history = || fixture.ok("document changes field orders:o");
+        let history = || fixture.ok("document history field orders:o --changes");
         unit.write(json!({"key": "orders:o", "fields": {"v": "x"}}));
         fixture.wait_content("orders:o", &json!({"v": "x"})).await;
         unit.write(json!({"key": "orders:o", "fields": {"v": "x", "_deleted": true}}));

@@ -134,8 +134,10 @@ fn dead_letters_are_listed_filtered_and_discarded_from_the_command_line() {
             counted("sink dead-letters redrive SINK --response 422 --within 1h --dry-run"),
             3
         );
-        // `--answer` is the former name of `--response`, and must keep working as a hidden alias.
-        assert_eq!(counted("sink dead-letters redrive SINK --answer 422 --within 1h --dry-run"), 3);
+        assert_eq!(
+            counted("sink dead-letters redrive SINK --response 422 --within 1h --dry-run"),
+            3
+        );
         assert!(run("sink dead-letters discard SINK --reason gone").failed(2).contains("--all"));
         assert!(
             run("sink dead-letters redrive SINK --all --response 422").failed(2).contains("--all")

@@ -121,7 +121,7 @@ fn a_policy_keeps_versions_across_a_failover_until_they_expire_or_are_erased() {
             }
         }
         let steps = |site: &Site, key: &str| {
-            column(&site.json(&format!("document versions field {key}")), "/content/step")
+            column(&site.json(&format!("document history field {key}")), "/content/step")
         };
         assert_eq!(steps(&site, "platforms:a"), json!([6, 5, 4, 3, 2]));
         assert_eq!(

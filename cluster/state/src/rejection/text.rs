@@ -309,7 +309,7 @@ pub(super) fn render(message: &Message) -> String {
         IngressDeadLetterNotFound { id } =>
             "there is no ingress dead letter {id}; it may have been replayed or discarded";
         PeerNotFound { key } =>
-            "no device with endpoint ID {key} has connected; `formation links` lists those that have";
+            "no device with endpoint ID {key} has connected; `device list --links` lists those that have";
         InvalidPolicies =>
             "a formation has at most {} collection policies, and each must be valid", crate::record::POLICIES_MAX;
         DocumentVersionNotFound { document } =>

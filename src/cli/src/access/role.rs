@@ -40,7 +40,6 @@ pub enum Verb {
         dry_run: bool,
     },
     /// Revoke a role
-    #[command(alias = "withdraw")]
     Revoke {
         /// Binding ID as shown by `role bindings`, or the name of a user or group that has one binding
         binding: String,

@@ -55,7 +55,6 @@ enum Verb {
     /// Show who admitted a device, and when
     Device(FormationArgument<Node>),
     /// List rejected requests from an organization's devices, newest first; these are stored in the cluster's chain
-    #[command(alias = "refused-devices")]
     RejectedDevices(List),
     /// Write entries to stdout as JSON lines or CSV, oldest first
     Export(Export),

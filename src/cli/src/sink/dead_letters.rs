@@ -55,7 +55,7 @@ pub(super) struct DeadLetterFilter {
     #[arg(long, value_name = "KEY")]
     document: Option<String>,
     /// Only dead letters whose last response from the sink contains this text
-    #[arg(long, alias = "answer", value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT")]
     response: Option<String>,
     /// Only events that were dead-lettered within this time, such as 2h or 30m
     #[arg(long, value_name = "TIME", value_parser = durations::MILLISECONDS)]
@@ -183,18 +183,5 @@ impl DeadLetterSelection {
             until: None,
             all: self.all,
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::tests::parse;
-
-    #[test]
-    fn response_filter_also_has_its_old_name() {
-        for flag in ["--response", "--answer"] {
-            let command = parse(&format!("sink dead-letters list s {flag} 422"));
-            assert!(format!("{command:?}").contains(r#"response: Some("422")"#), "{flag}");
-        }
     }
 }

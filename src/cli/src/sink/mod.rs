@@ -193,7 +193,7 @@ enum Verb {
         position: Position,
     },
     /// Inspect, redrive and discard dead letters (events that a sink rejected)
-    #[command(subcommand, alias = "letters")]
+    #[command(subcommand)]
     DeadLetters(dead_letters::Verb),
 }
 

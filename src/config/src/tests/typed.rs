@@ -22,21 +22,6 @@ fn assert_rejected(environment: &FakeEnvironment, expected: &[&str]) {
 }
 
 #[test]
-fn former_names_of_settings_keep_working() {
-    let former = || FakeEnvironment::default().variable("PEAT_WRITES_UNDER_WAY_MAX", "8");
-    let in_file = |key: &str| {
-        FakeEnvironment::default()
-            .variable("PEAT_CONFIG", "/c")
-            .file("/c", &format!("[cluster]\n{key} = 8"))
-    };
-    for environment in [former(), in_file("writes_under_way_max"), in_file("writes_in_flight_max")]
-    {
-        assert_eq!(environment.load().unwrap().cluster.writes_under_way_max, 8);
-    }
-    assert_rejected(&former().variable("PEAT_WRITES_IN_FLIGHT_MAX", "9"), &["are both set"]);
-}
-
-#[test]
 fn whitespace_quotes_and_bom_around_a_value_are_ignored() {
     for (name, value) in [
         ("PEAT_GATEWAY_BIND", "127.0.0.1:9"),
