@@ -129,7 +129,7 @@ impl Default for Timing {
 pub struct WriteLimits {
     /// Maximum number of in-flight writes from this node. Further writes wait for a permit. While several
     /// organizations are writing, each gets at most three quarters of the permits.
-    pub under_way_max: usize,
+    pub in_flight_max: usize,
     /// Maximum number of writes per organization that may wait for a permit.
     pub waiting_per_organization_max: usize,
     /// Maximum number of writes that may wait for a permit, across all organizations.
@@ -141,7 +141,7 @@ pub struct WriteLimits {
 impl Default for WriteLimits {
     fn default() -> Self {
         Self {
-            under_way_max: 256,
+            in_flight_max: 256,
             waiting_per_organization_max: 1_024,
             waiting_max: 4_096,
             apply_lag_max: 20_000,

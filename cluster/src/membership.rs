@@ -113,7 +113,7 @@ pub struct MembershipChanged {
 pub enum MembershipError {
     /// No effect: the request violates a rule or conflicts with the current membership.
     #[error("{}", .0.detail)]
-    Refused(Rejection),
+    Rejected(Rejection),
     /// No effect: the caller may retry.
     #[error("could not change the membership: {0}")]
     Unavailable(String),
@@ -124,7 +124,7 @@ pub enum MembershipError {
 
 impl MembershipError {
     pub(crate) fn rejected(kind: RejectionKind, code: &str, detail: impl Into<String>) -> Self {
-        Self::Refused(Rejection::new(kind, code, detail))
+        Self::Rejected(Rejection::new(kind, code, detail))
     }
 }
 

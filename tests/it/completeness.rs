@@ -187,7 +187,8 @@ fn device_whose_circuit_breaker_is_open_is_reported_until_it_restarts() {
         let mut config = NodeConfig::new("unit", "field", [7; 32].into());
         config.bind = bind;
         config.state_directory = Some(cluster.directory().join("unit"));
-        config.habits = PeerProfile::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() });
+        config.peer_profile =
+            PeerProfile::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() });
         let device = MeshNode::start(config.clone()).await.expect("the device starts");
         let put = |number: u32| {
             let key = format!("orders:{number}");

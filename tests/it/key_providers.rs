@@ -58,7 +58,7 @@ async fn assert_guarantees(ring: &dyn Fn() -> Keyring, wrong: &Keyring) {
     assert!(!sealed.windows(SECRET.len()).any(|window| window == SECRET));
     assert_eq!(ring().open(&here, &sealed).await.expect("it decrypts").as_slice(), SECRET);
     let rejected = |what: String, opened: Result<Zeroizing<Vec<u8>>, KeyError>| match opened {
-        Err(KeyError::Refused { .. } | KeyError::WrongKey { .. }) => {}
+        Err(KeyError::Rejected { .. } | KeyError::WrongKey { .. }) => {}
         // The emulator returns `AccessDenied` instead of AWS's `IncorrectKeyException`.
         Err(KeyError::Unavailable(reason)) if reason.starts_with("AccessDenied") => {}
         Err(error) => panic!("{what}: {error}"),
@@ -123,7 +123,7 @@ fn vault_transit_meets_the_key_provider_guarantees() {
         let minimum = json!({ "min_decryption_version": 2 });
         vault.call(Method::POST, "transit/keys/one/config", minimum).await;
         let opened = vault_ring(&vault, "one").open(&binding(), &sealed).await;
-        assert!(matches!(opened, Err(KeyError::Refused { .. })), "{opened:?}");
+        assert!(matches!(opened, Err(KeyError::Rejected { .. })), "{opened:?}");
 
         // A deleted key must not count as an outage, during which cached data keys stay in use for a day.
         let ring = vault_ring(&vault, "two");

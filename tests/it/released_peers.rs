@@ -71,7 +71,7 @@ fn node_that_forgets_the_new_leader_s_connection_with_the_dead_one_resumes_synci
         let mut config = NodeConfig::new("unit", "field", secret);
         let profile = PeatMesh { pushes: true, idle_timeout: IDLE_TIMEOUT, ..PeatMesh::default() };
         config.bind = bind;
-        config.habits = PeerProfile::PeatMesh(profile);
+        config.peer_profile = PeerProfile::PeatMesh(profile);
         let unit = MeshNode::start(config).await.expect("a device starts");
         put(&unit, "reports:before");
         is_delivered(&cluster.sinks, "reports:before").await;
@@ -116,7 +116,7 @@ fn devices_find_their_formation_at_the_same_port_under_any_leader() {
             let secret = credentials(&cluster, formation).await.formation_secret().clone();
             let id = identity::endpoint_id(&secret[..], GATEWAY_NAME);
             let mut config = NodeConfig::new(format!("device-{formation}"), formation, secret);
-            config.habits = PeerProfile::PeatProtocol(PeatProtocol::default());
+            config.peer_profile = PeerProfile::PeatProtocol(PeatProtocol::default());
             config.peers = vec![PeerAddress { id, sockets }];
             devices.push(MeshNode::start(config).await.expect("a device starts"));
         }

@@ -95,7 +95,7 @@ impl Tenant {
         let expected = u64::from(CLOSE_CERTIFICATE_REQUIRED);
         wait_for("the rejection", TIMEOUT, || async {
             match endpoint.connect(&self.gateway, &key, Dialect::Versioned).await {
-                Err(LinkError::Refused { code, .. }) if code == expected => Ok(()),
+                Err(LinkError::Rejected { code, .. }) if code == expected => Ok(()),
                 Err(error) => Err(error.to_string()),
                 Ok(link) => match tokio::time::timeout(TIMEOUT, link.closed()).await {
                     Ok(LinkClosed::ByPeer { code, .. }) if code == expected => Ok(()),

@@ -28,7 +28,7 @@ const BUFFER_BYTES: usize = 256 << 10;
 /// Reads a snapshot file and verifies all of it.
 ///
 /// # Errors
-/// `Refused` if the file is not a snapshot, is corrupt or truncated, or has a newer format.
+/// `Rejected` if the file is not a snapshot, is corrupt or truncated, or has a newer format.
 pub fn inspect(
     path: &Path,
     progress: &mut dyn FnMut(Progress),

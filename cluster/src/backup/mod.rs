@@ -35,14 +35,14 @@ pub use restore::{Operator, restore};
 pub(crate) fn store_error(error: &StoreError) -> SnapshotError {
     let text = chain(error);
     match error {
-        StoreError::Snapshot(_) => SnapshotError::Refused(text),
-        StoreError::File { doing: "open", .. } => SnapshotError::Refused(text),
+        StoreError::Snapshot(_) => SnapshotError::Rejected(text),
+        StoreError::File { doing: "open", .. } => SnapshotError::Rejected(text),
         _ => SnapshotError::Failed(text),
     }
 }
 
 fn directory_error(error: &StartError) -> SnapshotError {
-    SnapshotError::Refused(chain(error))
+    SnapshotError::Rejected(chain(error))
 }
 
 fn build_error(error: BuildError) -> SnapshotError {

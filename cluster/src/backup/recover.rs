@@ -36,7 +36,7 @@ pub struct RecoverOptions {
 /// Reports what a recovery of a stopped node's directory would keep and lose, without recovering.
 ///
 /// # Errors
-/// `Refused` if the directory is in use, is not a data directory, is unreadable or is corrupt.
+/// `Rejected` if the directory is in use, is not a data directory, is unreadable or is corrupt.
 pub fn preview_recovery(
     data_dir: &Path,
     keep_unconfirmed: bool,
@@ -48,7 +48,7 @@ pub fn preview_recovery(
 /// Turns a stopped node's directory into the first node of a new cluster, and moves its old data aside.
 ///
 /// # Errors
-/// `Refused` if the typed digits don't match the state hash, or if [`preview_recovery`] would fail. In that case
+/// `Rejected` if the typed digits don't match the state hash, or if [`preview_recovery`] would fail. In that case
 /// nothing was changed. After `Failed`, run the recovery again.
 pub fn recover(
     data_dir: &Path,
@@ -120,7 +120,7 @@ fn keep(keep_unconfirmed: bool) -> Keep {
 /// Opens a directory that must exist, because a recovery never creates one.
 fn existing(data_dir: &Path) -> Result<Directory, SnapshotError> {
     if !data_dir.is_dir() {
-        return Err(SnapshotError::Refused(format!(
+        return Err(SnapshotError::Rejected(format!(
             "data directory {} does not exist; specify the stopped node's data directory",
             data_dir.display()
         )));
@@ -197,7 +197,7 @@ fn check_confirmation(confirmation: &str, hash: &str) -> Result<(), SnapshotErro
     if confirmation.len() >= CONFIRMATION_DIGITS_MIN && hash.starts_with(&confirmation) {
         return Ok(());
     }
-    Err(SnapshotError::Refused(format!(
+    Err(SnapshotError::Rejected(format!(
         "the confirmation does not match the state hash; type at least the first {CONFIRMATION_DIGITS_MIN} digits \
          of {hash}"
     )))

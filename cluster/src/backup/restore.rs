@@ -44,7 +44,7 @@ impl Operator {
 /// The file is read twice: first to verify every byte before anything is written, then to load it.
 ///
 /// # Errors
-/// `Refused` if the file is corrupt, truncated, not a peat-gateway snapshot or from a newer version, or if
+/// `Rejected` if the file is corrupt, truncated, not a peat-gateway snapshot or from a newer version, or if
 /// the directory contains data or is in use. In that case nothing was changed. After `Failed`, the directory
 /// can only be used to run the same command again.
 pub fn restore(
@@ -85,7 +85,7 @@ pub(super) fn from_file(
 ) -> Result<NewCluster, SnapshotError> {
     let Source { file, inspection, backup } = source;
     let Some(from_cluster) = inspection.cluster_id.filter(|_| inspection.applied_index > 0) else {
-        return Err(SnapshotError::Refused(
+        return Err(SnapshotError::Rejected(
             "the snapshot is from a node that did not belong to a cluster".to_owned(),
         ));
     };

@@ -126,7 +126,7 @@ impl VersionUpgrader<'_> {
             Err(error) => return Err(RaiseError::Unavailable(error.to_string())),
         };
         match committed.outcome {
-            Outcome::Refused(rejection) => Err(RaiseError::Unavailable(rejection.detail)),
+            Outcome::Rejected(rejection) => Err(RaiseError::Unavailable(rejection.detail)),
             _ => {
                 tracing::info!(from, to, "raised the cluster's version");
                 Ok(VersionRaised { from, to, applied_index: committed.applied_index })

@@ -92,7 +92,7 @@ async fn propose(handle: &Handle, envelope: &Envelope, retries: bool) -> ClientR
         match handle.propose(envelope, TIMEOUT).await {
             Ok(committed) => {
                 return match committed.outcome {
-                    Outcome::Refused(rejection) => ClientResponse::Rejected(rejection.code),
+                    Outcome::Rejected(rejection) => ClientResponse::Rejected(rejection.code),
                     _ => ClientResponse::Written {
                         index: committed.index,
                         applied_index: committed.applied_index,

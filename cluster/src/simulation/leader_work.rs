@@ -149,7 +149,7 @@ impl Worker {
             return;
         };
         let accepted = match &committed.outcome {
-            Outcome::Refused(rejection) => rejection.kind != RejectionKind::Fenced,
+            Outcome::Rejected(rejection) => rejection.kind != RejectionKind::Fenced,
             _ => true,
         };
         self.history.borrow_mut().leader_work.push(LeaderWork {

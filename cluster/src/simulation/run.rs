@@ -484,7 +484,7 @@ async fn create_workload(handle: &Handle, term: u64) -> Option<()> {
     for envelope in leader_work::set_up(REGISTERS) {
         let committed = handle.propose(&envelope, timeout).await.ok()?;
         // An earlier attempt may already have created the record.
-        if let Outcome::Refused(rejection) = committed.outcome
+        if let Outcome::Rejected(rejection) = committed.outcome
             && rejection.code != peat_gateway_state::outcome::code::ALREADY_EXISTS
         {
             panic!("a setup request was rejected: {rejection:?}");

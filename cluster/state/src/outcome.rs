@@ -36,7 +36,7 @@ pub enum Outcome {
     },
     /// The command was rejected and had no effect.
     #[n(6)]
-    Refused(#[n(0)] Rejection),
+    Rejected(#[n(0)] Rejection),
     #[n(7)]
     Certificate(#[n(0)] Box<Certificate>),
     #[n(8)]
@@ -57,7 +57,7 @@ pub enum Outcome {
     },
     /// The number of dead letters that were redriven or discarded.
     #[n(12)]
-    Letters(#[n(0)] u64),
+    DeadLetters(#[n(0)] u64),
     /// A rewrap has started.
     #[n(10)]
     Rewrap(#[n(0)] KeyRewrap),
@@ -126,8 +126,8 @@ impl Rejection {
 }
 
 impl From<Rejection> for Outcome {
-    fn from(refusal: Rejection) -> Self {
-        Outcome::Refused(refusal)
+    fn from(rejection: Rejection) -> Self {
+        Outcome::Rejected(rejection)
     }
 }
 

@@ -8,7 +8,7 @@ pub enum SnapshotError {
     /// The file or directory is unsuitable for the operation, or the request was rejected. Nothing was
     /// changed, and retrying will not help.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// A disk, a database or a connection failed.
     #[error("{0}")]
     Failed(String),

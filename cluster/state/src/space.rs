@@ -119,9 +119,9 @@ spaces! {
     /// key: `org` + sink ID; value: [`crate::record::Cursor`].
     Cursor = 0x22 in Records, "cursor";
     /// key: `org` + sink ID + be64 sequence; value: [`crate::record::DeadLetter`].
-    Letter = 0x23 in Records, "letter";
+    DeadLetter = 0x23 in Records, "letter";
     /// key: as above; value: [`crate::record::JournalRow`] of that one event.
-    LetterEvent = 0x24 in Journal, "letter_event";
+    DeadLetterEvent = 0x24 in Journal, "letter_event";
     /// key: `org` + sink ID; value: [`crate::record::SinkHistory`]. Since version 9, also
     /// [`crate::keys::sink_decoding`], [`crate::keys::sink_coverage`] and [`crate::keys::discarded_event`].
     SinkHistory = 0x25 in Records, "sink_history";
@@ -219,7 +219,7 @@ spaces! {
     /// key: `org` + be64 ID; value: [`crate::record::IngressCommand`], until its result is published.
     IngressQueue = 0x59 in Records, "ingress_queue";
     /// key: `org` + be64 ID; value: [`crate::record::IngressCommand`]: a dead letter.
-    IngressLetter = 0x5a in Records, "ingress_letter";
+    IngressDeadLetter = 0x5a in Records, "ingress_letter";
     /// key: `org`, or the empty component for the connection; value: [`crate::record::IngressHealth`].
     IngressHealth = 0x5b in Records, "ingress_health";
     /// key: `org app document`; value: [`crate::record::Document`].

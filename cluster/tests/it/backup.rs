@@ -40,7 +40,7 @@ fn restored(file: &Path, data_dir: &Path) -> NewCluster {
 
 fn rejection(result: Result<RestoreOutcome, SnapshotError>) -> String {
     match result {
-        Err(SnapshotError::Refused(reason)) => reason,
+        Err(SnapshotError::Rejected(reason)) => reason,
         other => panic!("not rejected: {other:?}"),
     }
 }

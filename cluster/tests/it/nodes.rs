@@ -86,7 +86,7 @@ async fn rejected_command_is_a_result_not_an_error_on_every_node() {
     write(&cluster.handle(0), "org").await.unwrap();
     for handle in cluster.running() {
         let committed = handle.propose(&create("org"), TIMEOUT).await.unwrap();
-        let Outcome::Refused(rejection) = committed.outcome else { panic!("not rejected") };
+        let Outcome::Rejected(rejection) = committed.outcome else { panic!("not rejected") };
         assert_eq!(rejection.kind, RejectionKind::Conflict);
     }
 }
@@ -120,7 +120,7 @@ async fn wait_write(handle: &peat_gateway_cluster::Handle, name: &str) {
     loop {
         let last = match handle.propose(&create(name), TIMEOUT).await {
             Ok(committed) => match committed.outcome {
-                Outcome::Organization(_) | Outcome::Refused(_) => return,
+                Outcome::Organization(_) | Outcome::Rejected(_) => return,
                 outcome => panic!("{outcome:?}"),
             },
             Err(error) => error,
@@ -174,7 +174,7 @@ async fn leader_work_runs_on_the_leader_under_its_epoch_and_nowhere_else() {
     }
     let stale = peat_gateway_state::ids::Epoch(epoch.0 - 1);
     let fenced = leader.propose_leader_work(&work(term, stale), TIMEOUT).await.unwrap();
-    let Outcome::Refused(rejection) = fenced.outcome else { panic!("not rejected") };
+    let Outcome::Rejected(rejection) = fenced.outcome else { panic!("not rejected") };
     assert_eq!(rejection.kind, RejectionKind::Fenced);
 
     let mut watched = leader.leadership();

@@ -35,7 +35,7 @@ async fn record_mesh_auth(handle: &Handle) -> Result<Outcome, ProposeError> {
     let org_id = acme();
     let app_id = AppId::from_trusted("alpha");
     let command = RecordPeers { fence, org_id, app_id, peers: vec![peer] };
-    let envelope = Envelope::new(actor(), Command::RememberPeers(command));
+    let envelope = Envelope::new(actor(), Command::RecordPeers(command));
     Ok(handle.propose(&envelope, TIMEOUT).await?.outcome)
 }
 
@@ -120,7 +120,7 @@ async fn command_of_a_new_version_is_proposed_only_after_an_operator_has_finishe
         // A node that hasn't applied the upgrade yet first does a linearizable read. The command passes the
         // gate, and then fails because the formation is missing or the node isn't the leader.
         match record_mesh_auth(&handle).await {
-            Ok(Outcome::Refused(rejection)) => {
+            Ok(Outcome::Rejected(rejection)) => {
                 assert_eq!(rejection.code, code::FORMATION_NOT_FOUND)
             }
             Err(ProposeError::NotLeader) => {}

@@ -98,7 +98,11 @@ pub(super) fn applicant(
         .map(|token| Evidence::Token(token.to_owned()))
         .or_else(|| handshake.map(|chain| Evidence::Handshake(chain.0.to_vec())));
     let applicant = Applicant {
-        vouching: ProviderCredentials { shown: evidence(&body)?, incidental, idp_id: body.idp_id },
+        provider_credentials: ProviderCredentials {
+            shown: evidence(&body)?,
+            incidental,
+            idp_id: body.idp_id,
+        },
         org: org.to_owned(),
         app: app.to_owned(),
         key: public_key(&body.public_key)?,

@@ -97,7 +97,7 @@ fn stream(source: SnapshotSource, mut to: Chunks, _permit: OwnedSemaphorePermit)
     match (source.write)(&mut to) {
         Ok(()) => {}
         Err(error) => {
-            let (SnapshotError::Refused(reason) | SnapshotError::Failed(reason)) = &error;
+            let (SnapshotError::Rejected(reason) | SnapshotError::Failed(reason)) = &error;
             tracing::warn!(index, reason, "snapshot stream was aborted");
             // Sending fails if the client has disconnected, and then nobody needs the error.
             to.send(Err(io::Error::other(error))).ok();

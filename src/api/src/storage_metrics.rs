@@ -16,7 +16,7 @@ const FAMILIES: &[Family] = &[
     (catalog::STORAGE_TOTAL, |health| health.space.total_bytes as f64),
     (catalog::STORAGE_STALLED, |health| is_raised(health, AlarmKind::DiskStalled.name())),
     (catalog::STORAGE_SYNC_UNDER_WAY, |health| {
-        health.sync_under_way.map_or(0.0, |took| took.as_secs_f64())
+        health.sync_in_flight.map_or(0.0, |took| took.as_secs_f64())
     }),
     (catalog::STORAGE_LOG, |health| health.log_bytes as f64),
     (catalog::CONSISTENCY_COMPARISONS, |health| health.comparisons as f64),

@@ -267,7 +267,7 @@ impl Client {
                 Err(error) => Err(error),
             };
             match response {
-                Ok(Response { end: StreamOutcome::Refused, .. }) => *slot = None,
+                Ok(Response { end: StreamOutcome::Rejected, .. }) => *slot = None,
                 Ok(response) => return Ok(response),
                 Err(error) => {
                     *slot = None;

@@ -69,7 +69,7 @@ pub(super) enum StreamOutcome {
     /// The server responded with this status; `None` for a status that this client can't decode.
     Completed(Option<u16>),
     /// The server didn't process the request, which may be sent elsewhere.
-    Refused,
+    Rejected,
     /// The server reset the request's stream.
     Broken,
 }
@@ -283,7 +283,7 @@ impl Http2 {
             if let Some(last) = self.last_stream
                 && let Some(index) = self.waiting.iter().position(|waiting| waiting.stream > last)
             {
-                return Ok(Some(self.take(index, StreamOutcome::Refused)));
+                return Ok(Some(self.take(index, StreamOutcome::Rejected)));
             }
             let rest = &self.input[self.parsed..];
             if rest.len() < 9 {
@@ -342,7 +342,7 @@ impl Http2 {
             CONTINUATION => return Ok(None),
             RST_STREAM => {
                 let refused = bytes.len() == 4 && number(bytes) == REFUSED_STREAM;
-                let end = if refused { StreamOutcome::Refused } else { StreamOutcome::Broken };
+                let end = if refused { StreamOutcome::Rejected } else { StreamOutcome::Broken };
                 return Ok(index.map(|index| self.take(index, end)));
             }
             SETTINGS if flags & ACK == 0 => frame(&mut self.output, SETTINGS, ACK, 0, &[]),

@@ -426,7 +426,7 @@ impl Site {
 
 fn peat_node(name: &str, formation: &str, credentials: &Credentials) -> NodeConfig {
     let mut config = NodeConfig::new(name, formation, credentials.formation_secret().clone());
-    config.habits = PeerProfile::PeatMesh(PeatMesh::peat_node());
+    config.peer_profile = PeerProfile::PeatMesh(PeatMesh::peat_node());
     config
 }
 

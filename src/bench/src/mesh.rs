@@ -182,7 +182,7 @@ async fn start(
     let credentials = prepare(&mut cluster, bind).await?;
     let mut config = NodeConfig::new("unit", "field", credentials.formation_secret().clone());
     config.bind = bind;
-    config.habits = profile;
+    config.peer_profile = profile;
     let node = MeshNode::start(config).await.context("could not start the mesh node")?;
     connected(&mut cluster, &node).await?;
     Ok((cluster, credentials, node))
@@ -218,7 +218,7 @@ async fn reconnect(parameters: MeshParameters, directory: &Path) -> anyhow::Resu
     let secret = credentials.formation_secret().clone();
     let mut config = NodeConfig::new("second", "field", secret);
     config.peers = vec![node.address()];
-    config.habits = profile;
+    config.peer_profile = profile;
     let second = MeshNode::start(config).await.context("could not start a second mesh node")?;
     let started = Instant::now();
     while second.status().documents < parameters.documents && started.elapsed() < parameters.second

@@ -155,7 +155,11 @@ impl AttemptLog {
                     ..attempt
                 })
                 .collect();
-            (SinkUpdate::Tried { attempts, trouble: failure }, pending.halt.take(), failing_since)
+            (
+                SinkUpdate::Tried { attempts, last_failure: failure },
+                pending.halt.take(),
+                failing_since,
+            )
         };
         if !is_empty(&update) || self.has_stored_failure(journal) {
             journal.report(&self.sink, update).await?;
@@ -177,7 +181,7 @@ impl AttemptLog {
         let stored = journal.cursor(&self.sink.org_id, &self.sink.sink_id).map_err(unreadable)?;
         let now = journal.clock().map_err(unreadable)?;
         if let Some(failure) = &mut self.pending().failure
-            && stored.trouble.is_none_or(|stored| stored.since != failure.since)
+            && stored.last_failure.is_none_or(|stored| stored.since != failure.since)
             && failure.since + ClockJump::TOLERANCE_MS < now
         {
             failure.since = now;
@@ -187,7 +191,7 @@ impl AttemptLog {
 
     fn has_stored_failure<J: Journal>(&self, journal: &J) -> bool {
         let cursor = journal.cursor(&self.sink.org_id, &self.sink.sink_id);
-        !cursor.is_ok_and(|cursor| cursor.trouble.is_none())
+        !cursor.is_ok_and(|cursor| cursor.last_failure.is_none())
     }
 
     /// Reports the warnings if they differ from the stored ones.
@@ -234,7 +238,7 @@ fn unreadable(error: ReadError) -> WorkError {
 
 /// Whether an update has neither attempts nor a failure.
 fn is_empty(update: &SinkUpdate) -> bool {
-    matches!(update, SinkUpdate::Tried { attempts, trouble: None } if attempts.is_empty())
+    matches!(update, SinkUpdate::Tried { attempts, last_failure: None } if attempts.is_empty())
 }
 
 /// Suspends or disables a sink.

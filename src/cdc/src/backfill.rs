@@ -121,7 +121,7 @@ fn read<J: Journal>(journal: &J, source: &Source) -> Result<Option<Chunk>, ReadE
         if coverage::is_sent(view, sink, &record, backfill, app, &key, head)?
             && let Some(snapshot) = snapshot::document(view, &sink.org_id, app, &key)?
         {
-            let delivery = Delivery { is_letter: true, ..source.with_copy(snapshot) };
+            let delivery = Delivery { is_dead_letter: true, ..source.with_copy(snapshot) };
             bytes += delivery.body.len();
             deliveries.push(delivery);
         }

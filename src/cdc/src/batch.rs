@@ -47,6 +47,6 @@ impl Source {
     /// Encodes an event that the journal doesn't have in this form.
     pub(crate) fn with_copy(&self, stored: JournaledEvent) -> Delivery {
         let delivery = self.renderer.delivery(&stored, false);
-        Delivery { unjournalled: Some(Arc::new(stored.event)), ..delivery }
+        Delivery { unjournaled: Some(Arc::new(stored.event)), ..delivery }
     }
 }

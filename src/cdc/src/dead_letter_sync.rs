@@ -155,7 +155,7 @@ impl<J: Journal> DeadLetterSync<J> {
                 self.failures = 0;
                 self.is_queue_full = false;
                 self.queue.record_committed(&report);
-                let sequences = report.set_aside.iter().map(|event| event.sequence).collect();
+                let sequences = report.dead_lettered.iter().map(|event| event.sequence).collect();
                 Task::Acknowledge(sequences)
             }
             Completion::Reported(report, Err(error)) => {

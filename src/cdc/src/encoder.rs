@@ -110,8 +110,8 @@ pub(crate) fn presence(org: &OrgId, stored: &JournaledEvent) -> Delivery {
         kind: PRESENCE_KIND,
         observed_at: event.observed_at,
         body: join(&head, [("device", event.patches.as_slice())].into_iter(), &tail),
-        is_letter: false,
-        unjournalled: None,
+        is_dead_letter: false,
+        unjournaled: None,
     }
 }
 
@@ -247,8 +247,8 @@ pub fn test_event(org: &OrgId, app: AppId, payload: Payload) -> Delivery {
         kind: TEST_KIND,
         observed_at,
         body,
-        is_letter: true,
-        unjournalled: None,
+        is_dead_letter: true,
+        unjournaled: None,
     }
 }
 

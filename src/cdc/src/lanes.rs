@@ -112,7 +112,7 @@ impl Lanes {
     pub(crate) fn push(&mut self, delivery: Delivery) {
         self.events += 1;
         self.bytes += delivery.body.len();
-        let is_new = !delivery.is_letter && delivery.unjournalled.is_none();
+        let is_new = !delivery.is_dead_letter && delivery.unjournaled.is_none();
         self.enqueue(delivery, !is_new);
     }
 
@@ -280,7 +280,7 @@ impl Lanes {
     }
 
     /// Releases an event that was dead-lettered. Returns whether its document stays isolated, because it has more events.
-    pub(crate) fn set_aside(&mut self, index: usize, delivery: &Delivery) -> bool {
+    pub(crate) fn dead_lettered(&mut self, index: usize, delivery: &Delivery) -> bool {
         if !self.is_isolated(index) || self.lanes[index].queue.is_empty() {
             self.complete(index, std::slice::from_ref(delivery));
             return false;

@@ -96,9 +96,9 @@ impl Renderer {
     }
 
     /// Encodes an event for delivery.
-    pub(crate) fn delivery(&self, stored: &JournaledEvent, is_letter: bool) -> Delivery {
+    pub(crate) fn delivery(&self, stored: &JournaledEvent, is_dead_letter: bool) -> Delivery {
         if stored.event.is_presence() {
-            return Delivery { is_letter, ..encoder::presence(&self.org, stored) };
+            return Delivery { is_dead_letter, ..encoder::presence(&self.org, stored) };
         }
         let stored = &*self.decoded(stored);
         let event = &stored.event;
@@ -118,9 +118,9 @@ impl Renderer {
             document: event.document.clone(),
             observed_at: event.observed_at,
             body,
-            is_letter,
+            is_dead_letter,
             kind: event.kind.word(),
-            unjournalled: None,
+            unjournaled: None,
         }
     }
 

@@ -246,7 +246,7 @@ async fn serve<J: Journal>(
     let journal = environment.journal.as_ref();
     // A read error is ignored here, because starting the sink below fails with it and reports it.
     let failure =
-        journal.cursor(&sink.org_id, &sink.sink_id).ok().and_then(|cursor| cursor.trouble);
+        journal.cursor(&sink.org_id, &sink.sink_id).ok().and_then(|cursor| cursor.last_failure);
     let attempt_log = Arc::new(AttemptLog::new(sink.clone(), failure));
     attempt_log.await_own_warnings();
     let delivering = async {

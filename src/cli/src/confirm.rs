@@ -94,7 +94,7 @@ impl Warnings {
             let message = format!(
                 "--fail-on-warning is set, and there are warnings ({count}); nothing was changed"
             );
-            return Err(Failure::new(Exit::Refused, message));
+            return Err(Failure::new(Exit::Rejected, message));
         }
         Ok(())
     }
@@ -120,7 +120,7 @@ pub(super) fn require(yes: bool) -> Result<(), Failure> {
         return Ok(());
     }
     let message = "this needs a confirmation, and there is no terminal; nothing was changed. To confirm, add --yes";
-    Err(Failure::new(Exit::Refused, message))
+    Err(Failure::new(Exit::Rejected, message))
 }
 
 /// Asks whether to continue, unless `yes` is set or there is no terminal. Returns whether the operator confirmed.
@@ -135,7 +135,7 @@ pub(super) fn ask(yes: bool) -> Result<bool, Failure> {
     if offer("Continue?")? {
         Ok(true)
     } else {
-        Err(Failure::new(Exit::Refused, "canceled; nothing was changed"))
+        Err(Failure::new(Exit::Rejected, "canceled; nothing was changed"))
     }
 }
 

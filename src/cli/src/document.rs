@@ -252,8 +252,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             if withheld {
                 let mut status =
                     client.call(requests::get_document_status(org, &app, &document)).await?;
-                let missing =
-                    || Failure::new(Exit::Refused, format!("no version of {document} is withheld"));
+                let missing = || {
+                    Failure::new(Exit::Rejected, format!("no version of {document} is withheld"))
+                };
                 body.heads = Some(status.withheld.pop().ok_or_else(missing)?);
             }
             let status =
@@ -279,7 +280,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             // Before cluster version 10, only the leader's observer carries out an erasure.
             if watched.status.erasing && watched.status.erased_at.is_none() {
                 return Err(Failure::new(
-                    Exit::Refused,
+                    Exit::Rejected,
                     "the erasure is accepted, but the content is still readable",
                 ));
             }

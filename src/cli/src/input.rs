@@ -60,7 +60,7 @@ pub(crate) fn json_problem(error: &serde_json::Error) -> String {
 
 /// Returns the failure for input that doesn't fit a request body, with the exit code of a body that the gateway rejects.
 pub(crate) fn invalid(message: impl Into<String>) -> Failure {
-    Failure::new(Exit::Refused, message)
+    Failure::new(Exit::Rejected, message)
 }
 
 /// Returns the entries of a list without the stray spaces around them.

@@ -32,7 +32,7 @@ impl GivenCredentials<'_> {
             Err(_) => {
                 let message = "could not keep the stored credentials, because the gateway is an earlier release; \
                                finish its upgrade, or provide all of them with --credentials-file (`{}` for none)";
-                return Err(Failure::new(Exit::Refused, message));
+                return Err(Failure::new(Exit::Rejected, message));
             }
         };
         let given = json!(self.credentials);

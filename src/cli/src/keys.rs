@@ -180,7 +180,7 @@ async fn finished(context: &Context, started: &RewrapView) -> Result<Value, Fail
             |rewrap: &RewrapView| rewrap.began_at == started.began_at && rewrap.key == started.key;
         let Some(rewrap) = keys.decode()?.rewrap.filter(is_ours) else {
             return Err(Failure::new(
-                Exit::Refused,
+                Exit::Rejected,
                 "another rewrap was started while waiting for this one",
             ));
         };

@@ -81,7 +81,7 @@ impl Kind {
         match candidates.iter().find(|ids| !ids.is_empty() && !text.is_empty()).map(Vec::as_slice) {
             Some([only]) => Ok((*only).to_owned()),
             Some(several) => Err(Failure::new(
-                Exit::Refused,
+                Exit::Rejected,
                 format!(
                     "several {noun}s are named {text:?}; specify one by ID: {}",
                     replace_invisible(&several.join(", "))

@@ -23,7 +23,7 @@ pub(super) async fn node_id(context: &Context, name: &str) -> Result<String, Fai
             format!("no member is named {name:?}; see `peat-gateway cluster status`"),
         )),
         several => Err(Failure::new(
-            Exit::Refused,
+            Exit::Rejected,
             format!(
                 "several members are named {name:?}; specify one by ID: {}",
                 several.join(", ")

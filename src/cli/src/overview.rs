@@ -145,7 +145,7 @@ impl DryRun {
                     removed = preview.decode().ok().flatten();
                 }
                 // The first release has no dry run, and rejects the parameter.
-                Err(error) if exit_of(&error) == Exit::Refused => {}
+                Err(error) if exit_of(&error) == Exit::Rejected => {}
                 Err(error) => return Err(error.into()),
             }
         }

@@ -93,7 +93,7 @@ pub(super) fn run(arguments: Arguments, format: Format) -> Result<(), Failure> {
         };
         let typed: String = hash.chars().take(TYPED_DIGITS).collect();
         return Err(Failure::new(
-            Exit::Refused,
+            Exit::Rejected,
             format!(
                 "nothing was changed. Recover only if a majority of the members is permanently lost or \
                  corrupt, and no other\nnode has more data: anything missing from this node will be lost. To proceed, \

@@ -143,7 +143,7 @@ fn confirm_lockout(status: &Value, yes: bool) -> Result<(), Failure> {
     }
     let message =
         format!("not all devices have moved ({waiting} left); wait for them, or pass --yes");
-    Err(Failure::new(Exit::Refused, message))
+    Err(Failure::new(Exit::Rejected, message))
 }
 
 /// Shows the latest rotation.

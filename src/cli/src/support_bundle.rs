@@ -180,7 +180,7 @@ fn write_new(path: &Path, text: &str) -> Result<(), Failure> {
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(|error| match error.kind() {
         ErrorKind::AlreadyExists => Failure::new(
-            Exit::Refused,
+            Exit::Rejected,
             format!("{} already exists; specify another file", path.display()),
         ),
         _ => Failure::new(Exit::Failed, format!("could not write {}: {error}", path.display())),

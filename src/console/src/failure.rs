@@ -65,7 +65,7 @@ impl From<std::io::Error> for Failure {
 impl From<SnapshotError> for Failure {
     fn from(error: SnapshotError) -> Self {
         let exit = match &error {
-            SnapshotError::Refused(_) => Exit::Refused,
+            SnapshotError::Rejected(_) => Exit::Rejected,
             SnapshotError::Failed(_) => Exit::Failed,
         };
         Self::new(exit, error.to_string())
@@ -87,7 +87,7 @@ mod tests {
             exit_of(&Error::Problem { status, code: code.into(), detail: String::new() })
         };
         assert_eq!(problem(404, "not_found"), Exit::NotFound);
-        assert_eq!(problem(409, "already_exists"), Exit::Refused);
+        assert_eq!(problem(409, "already_exists"), Exit::Rejected);
         assert_eq!(problem(401, "unauthenticated"), Exit::Forbidden);
         assert_eq!(problem(429, "quota_exceeded"), Exit::Unavailable);
         assert_eq!(problem(503, "unknown_outcome"), Exit::UnknownOutcome);

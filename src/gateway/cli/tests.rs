@@ -174,7 +174,7 @@ fn every_exit_code_is_documented() {
         Exit::Failed,
         Exit::Usage,
         Exit::NotFound,
-        Exit::Refused,
+        Exit::Rejected,
         Exit::Forbidden,
         Exit::Unavailable,
         Exit::UnknownOutcome,

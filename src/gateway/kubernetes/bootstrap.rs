@@ -23,11 +23,11 @@ impl StatefulSet {
         if node.membership().index > 0 || node.leader().is_some() {
             return Ok(());
         }
-        let founders = self.read_initial_members().await.inspect_err(|error| {
+        let initial_members = self.read_initial_members().await.inspect_err(|error| {
             let awaited = format!("the Kubernetes API: {}", error.describe());
-            self.founders.send_replace(InitialMembers::Nobody(awaited));
+            self.initial_members.send_replace(InitialMembers::Nobody(awaited));
         })?;
-        self.founders.send_replace(founders);
+        self.initial_members.send_replace(initial_members);
         Ok(())
     }
 

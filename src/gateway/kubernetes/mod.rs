@@ -47,7 +47,7 @@ pub(crate) struct StatefulSet {
     name: String,
     /// This pod's name, which is also this node's member name. Empty in the repair Job, which isn't a member.
     pod: String,
-    founders: watch::Sender<InitialMembers>,
+    initial_members: watch::Sender<InitialMembers>,
     restart: Restart,
 }
 
@@ -70,14 +70,14 @@ impl StatefulSet {
     fn new(client: Client, name: String, pod: String) -> Self {
         let pending =
             InitialMembers::Nobody("the first response from the Kubernetes API".to_owned());
-        let founders = watch::Sender::new(pending);
+        let initial_members = watch::Sender::new(pending);
         let restart = Restart::default();
-        Self { client, name, pod, founders, restart }
+        Self { client, name, pod, initial_members, restart }
     }
 
     /// Watches which nodes may bootstrap a new cluster.
-    pub(crate) fn founders(&self) -> watch::Receiver<InitialMembers> {
-        self.founders.subscribe()
+    pub(crate) fn initial_members(&self) -> watch::Receiver<InitialMembers> {
+        self.initial_members.subscribe()
     }
 
     /// Tracks the StatefulSet for as long as the future is polled.

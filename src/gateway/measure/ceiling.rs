@@ -36,7 +36,7 @@ impl Ceiling {
                     fields["document_id"].as_str().unwrap_or_default(),
                 ),
                 body: line.to_owned().into(),
-                is_letter: false,
+                is_dead_letter: false,
                 ..test_event(&producer(0), AppId::from_trusted(FORMATION), Payload::Patches)
             })
         };

@@ -141,7 +141,7 @@ async fn execute(work: &LeaderWork, order: &LoadRequest) -> Result<LoadResult, P
         match producer.await {
             Ok(Ok(part)) => latencies.extend(part),
             Ok(Err(ProducerError::Unknown(error))) => broken = Some(error),
-            Ok(Err(ProducerError::Refused(reason))) => failure = Some(reason),
+            Ok(Err(ProducerError::Rejected(reason))) => failure = Some(reason),
             Err(error) => failure = Some(error.to_string()),
         }
     }
@@ -161,7 +161,7 @@ enum ProducerError {
     /// The leader can't continue the load.
     Unknown(ProposeError),
     /// The state machine rejected a batch, which indicates a bug in this file.
-    Refused(String),
+    Rejected(String),
 }
 
 /// Generates one organization's changes.
@@ -212,7 +212,7 @@ impl Producer {
                     Outcome::Appended { known: 0, .. } => return Ok(()),
                     other => {
                         let reason = format!("unexpected outcome for a batch: {other:?}");
-                        return Err(ProducerError::Refused(reason));
+                        return Err(ProducerError::Rejected(reason));
                     }
                 },
                 Err(ProposeError::Unavailable(_) | ProposeError::Overloaded) => {

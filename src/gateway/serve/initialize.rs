@@ -78,7 +78,7 @@ pub(super) async fn initialize(
     let command = Command::InitializeCluster(InitializeCluster { term, settings });
     match work.propose(command).await {
         Ok(committed) => match committed.outcome {
-            Outcome::Refused(rejection) => Err(InitializeError::Rejected(rejection)),
+            Outcome::Rejected(rejection) => Err(InitializeError::Rejected(rejection)),
             _ => {
                 info!("initialized the cluster");
                 Ok(())

@@ -10,7 +10,7 @@ use prometheus::{IntCounterVec, IntGauge, Registry};
 #[derive(Clone)]
 struct Writes {
     handle: Handle,
-    under_way: IntGauge,
+    in_flight: IntGauge,
     waiting: IntGauge,
     rejected: IntCounterVec,
 }
@@ -19,7 +19,7 @@ struct Writes {
 pub(super) fn register(registry: &Registry, handle: &Handle) {
     let writes = Writes {
         handle: handle.clone(),
-        under_way: catalog::WRITES_UNDER_WAY.int_gauge(),
+        in_flight: catalog::WRITES_UNDER_WAY.int_gauge(),
         waiting: catalog::WRITES_WAITING.int_gauge(),
         rejected: catalog::WRITES_REFUSED.int_counter_vec(),
     };
@@ -29,21 +29,22 @@ pub(super) fn register(registry: &Registry, handle: &Handle) {
 
 impl Collector for Writes {
     fn desc(&self) -> Vec<&Desc> {
-        [self.under_way.desc(), self.waiting.desc(), self.rejected.desc()].concat()
+        [self.in_flight.desc(), self.waiting.desc(), self.rejected.desc()].concat()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
         let counts = self.handle.write_counts();
-        let WriteCounts { under_way, waiting, refused_share, refused_full, refused_lag } = counts;
-        self.under_way.set(i64::try_from(under_way).unwrap_or(i64::MAX));
+        let WriteCounts { in_flight, waiting, rejected_share, rejected_full, rejected_lag } =
+            counts;
+        self.in_flight.set(i64::try_from(in_flight).unwrap_or(i64::MAX));
         self.waiting.set(i64::try_from(waiting).unwrap_or(i64::MAX));
         for (reason, count) in
-            [("share", refused_share), ("full", refused_full), ("lag", refused_lag)]
+            [("share", rejected_share), ("full", rejected_full), ("lag", rejected_lag)]
         {
             // The node's counts are monotonic, so the counter can be advanced by the difference.
             let counter = self.rejected.with_label_values(&[reason]);
             counter.inc_by(count.saturating_sub(counter.get()));
         }
-        [self.under_way.collect(), self.waiting.collect(), self.rejected.collect()].concat()
+        [self.in_flight.collect(), self.waiting.collect(), self.rejected.collect()].concat()
     }
 }

@@ -423,10 +423,10 @@ fn cluster_config(config: &Config, stateful_set: Option<&StatefulSet>) -> Cluste
             wait: cluster.bootstrap == "wait",
             auto_promote: !cluster.manual_promotion,
             promote_after: Duration::from_millis(cluster.promote_after_ms),
-            orchestrator: stateful_set.map(StatefulSet::founders),
+            orchestrator: stateful_set.map(StatefulSet::initial_members),
         },
         writes: WriteLimits {
-            under_way_max: permits(cluster.writes_in_flight_max),
+            in_flight_max: permits(cluster.writes_in_flight_max),
             waiting_per_organization_max: permits(cluster.writes_waiting_per_org_max),
             waiting_max: permits(cluster.writes_waiting_max),
             apply_lag_max: cluster.apply_lag_entries_max,
@@ -464,7 +464,7 @@ fn observer(
     memory::set_budget(config, &metrics.memory);
     Ok(observer::Observer {
         node_name: config.mesh.node_name.clone(),
-        troubles: observer::PeerErrors::new(problems, metrics.nodes_refused.clone()),
+        peer_errors: observer::PeerErrors::new(problems, metrics.nodes_refused.clone()),
         metrics,
         peers: observer::Peers::default(),
         ports: observer::Ports::default(),

@@ -15,7 +15,7 @@ pub enum Exit {
     /// The named resource doesn't exist.
     NotFound = 3,
     /// The request is invalid or conflicts with the current state; nothing was changed.
-    Refused = 4,
+    Rejected = 4,
     /// The token is missing, invalid, or lacks the required permission.
     Forbidden = 5,
     /// No node could serve the request. Nothing was changed, so it is safe to retry.
@@ -54,7 +54,7 @@ impl Exit {
             404 => Exit::NotFound,
             429 | 502 | 503 | 507 => Exit::Unavailable,
             504 => Exit::UnknownOutcome,
-            400..=499 => Exit::Refused,
+            400..=499 => Exit::Rejected,
             _ => Exit::Failed,
         }
     }

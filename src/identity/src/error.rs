@@ -5,7 +5,7 @@
 pub enum Error {
     /// The credential is forged, expired, revoked or intended for another service. Retrying won't help.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// A server that verification depends on did not respond. The same credential may be accepted later.
     #[error("{0}")]
     Unavailable(String),

@@ -48,7 +48,7 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         match error {
             Error::Unavailable(_) => Self::new(Cause::Unreachable, error),
-            Error::Refused(_) | Error::Misconfigured(_) => Self::new(Cause::Misconfigured, error),
+            Error::Rejected(_) | Error::Misconfigured(_) => Self::new(Cause::Misconfigured, error),
         }
     }
 }

@@ -40,7 +40,7 @@ impl<'c> Transfer<'c> {
         };
         match self.client.call(requests::import_records(&empty)).await {
             Err(Error::Problem { status: 404 | 405, .. }) => Err(Failure::new(
-                Exit::Refused,
+                Exit::Rejected,
                 "the gateway at this URL can't import; point --url to the new cluster, and upgrade it if necessary",
             )),
             result => Ok(result.map(drop)?),

@@ -109,7 +109,7 @@ impl Leader {
     async fn report(&self, org: Option<&OrgId>, update: IngressUpdate) -> Result<(), Error> {
         let report = ReportIngress { fence: self.0.fence, org_id: org.cloned(), update };
         let committed = Box::pin(self.0.propose(Command::ReportIngress(report))).await?;
-        if let Outcome::Refused(rejection) = committed.outcome {
+        if let Outcome::Rejected(rejection) = committed.outcome {
             return Err(Error::Rejected(rejection));
         }
         self.wait_for(committed.applied_index).await;

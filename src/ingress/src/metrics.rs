@@ -107,7 +107,7 @@ fn summarize(reader: &dyn Reader) -> Result<Summary, ReadError> {
     let mut organizations = Vec::new();
     for organization in query::organizations(reader, None, usize::MAX)? {
         let org = Some(&organization.org_id);
-        let dead_letters = query::count_ingress_commands(reader, Space::IngressLetter, org)?;
+        let dead_letters = query::count_ingress_commands(reader, Space::IngressDeadLetter, org)?;
         let has_problem = query::ingress_health(reader, org)?.is_some();
         organizations.push(OrganizationSummary {
             org: organization.org_id,

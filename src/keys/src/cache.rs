@@ -71,7 +71,7 @@ impl DataKeys {
             ProviderError::Unavailable(_) => self.get(id, DATA_KEY_OUTAGE_AGE_MAX),
             // Cached data keys must not keep a revoked key usable.
             ProviderError::Denied(_) => None,
-            ProviderError::Refused(_) => {
+            ProviderError::Rejected(_) => {
                 self.forget(id);
                 None
             }
@@ -131,7 +131,7 @@ mod tests {
         data_keys.keep(id(1), Zeroizing::new([1; KEY_BYTES]));
         assert!(data_keys.fallback(&ProviderError::Denied("disabled".into()), &id(1)).is_none());
         assert!(data_keys.fallback(&ProviderError::Unavailable("down".into()), &id(1)).is_some());
-        assert!(data_keys.fallback(&ProviderError::Refused("damaged".into()), &id(1)).is_none());
+        assert!(data_keys.fallback(&ProviderError::Rejected("damaged".into()), &id(1)).is_none());
         assert!(data_keys.get(&id(1), DATA_KEY_AGE_MAX).is_none(), "a rejected key is evicted");
     }
 

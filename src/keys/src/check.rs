@@ -74,7 +74,7 @@ pub async fn pass(
     if keyring.open(&binding, key_check).await?.as_slice() == KEY_CHECK_TEXT {
         return Ok(());
     }
-    Err(KeyError::Refused {
+    Err(KeyError::Rejected {
         kind: SecretKind::KeyCheck.name(),
         record: binding.record.to_owned(),
         reason: "its plaintext is not the expected value".to_owned(),

@@ -11,7 +11,7 @@ impl Keyring {
     /// record version. Without this check, the old genesis could be substituted for the new one.
     ///
     /// # Errors
-    /// See [`KeyError`]. Also `Refused` if the genesis belongs to another mesh, which means that the stored
+    /// See [`KeyError`]. Also `Rejected` if the genesis belongs to another mesh, which means that the stored
     /// data was tampered with.
     pub async fn open_genesis(
         &self,
@@ -20,7 +20,7 @@ impl Keyring {
         mesh_id: &str,
     ) -> Result<Genesis, KeyError> {
         let encoded = self.open(binding, envelope).await?;
-        let decrypt_error = |reason| KeyError::Refused {
+        let decrypt_error = |reason| KeyError::Rejected {
             kind: binding.kind.name(),
             record: binding.record.to_owned(),
             reason,

@@ -92,7 +92,7 @@ impl Guard {
                 "access to {} has been denied for {seconds} s: {reason}; secrets encrypted with it can no longer be read",
                 self.key
             ),
-            ProviderError::Unavailable(reason) | ProviderError::Refused(reason) => {
+            ProviderError::Unavailable(reason) | ProviderError::Rejected(reason) => {
                 format!("{} has been failing for {seconds} s: {reason}", self.key)
             }
         })
@@ -118,7 +118,7 @@ impl Guard {
         };
         let result = match &response {
             Ok(_) => "done",
-            Err(ProviderError::Refused(_)) => "refused",
+            Err(ProviderError::Rejected(_)) => "refused",
             Err(ProviderError::Unavailable(_)) => "unavailable",
             Err(ProviderError::Denied(_)) => "denied",
         };
@@ -147,7 +147,7 @@ impl Guard {
             let later = |reason: &String| format!("{reason}; retrying shortly");
             return Some(match &failing.error {
                 ProviderError::Denied(reason) => ProviderError::Denied(later(reason)),
-                ProviderError::Unavailable(reason) | ProviderError::Refused(reason) => {
+                ProviderError::Unavailable(reason) | ProviderError::Rejected(reason) => {
                     ProviderError::Unavailable(later(reason))
                 }
             });
@@ -251,8 +251,8 @@ mod tests {
     #[tokio::test]
     async fn rejected_ciphertext_is_not_an_outage() {
         let guard = Guard::new("vault:k".into(), Metrics::new());
-        let rejection = ready(Err::<(), _>(ProviderError::Refused("invalid ciphertext".into())));
-        assert!(matches!(guard.call("unwrap", rejection).await, Err(ProviderError::Refused(_))));
+        let rejection = ready(Err::<(), _>(ProviderError::Rejected("invalid ciphertext".into())));
+        assert!(matches!(guard.call("unwrap", rejection).await, Err(ProviderError::Rejected(_))));
         assert!(guard.problem().is_none());
     }
 }

@@ -187,11 +187,11 @@ impl Key {
     ) -> Result<DataKey, ProviderError> {
         match &self.provider {
             Provider::Plaintext => {
-                Err(ProviderError::Refused("encryption is disabled on this node".into()))
+                Err(ProviderError::Rejected("encryption is disabled on this node".into()))
             }
             Provider::Local(key) => key
                 .unwrap(&binding.bytes(), envelope)
-                .map_err(|fault| ProviderError::Refused(fault.to_string())),
+                .map_err(|fault| ProviderError::Rejected(fault.to_string())),
             #[cfg(feature = "vault")]
             Provider::Vault(key) => {
                 self.guarded("unwrap", key.unwrap(binding, envelope.wrapped_key).boxed()).await
@@ -207,11 +207,11 @@ impl Key {
     pub(super) async fn unwrap_v1(&self, wrapped_key: &[u8]) -> Result<DataKey, ProviderError> {
         match &self.provider {
             Provider::Plaintext => {
-                Err(ProviderError::Refused("encryption is disabled on this node".into()))
+                Err(ProviderError::Rejected("encryption is disabled on this node".into()))
             }
             Provider::Local(key) => key
                 .unwrap_v1(wrapped_key)
-                .map_err(|fault| ProviderError::Refused(fault.to_string())),
+                .map_err(|fault| ProviderError::Rejected(fault.to_string())),
             #[cfg(feature = "vault")]
             Provider::Vault(key) => {
                 self.guarded("unwrap", key.unwrap_v1(wrapped_key).boxed()).await
@@ -228,7 +228,7 @@ impl Key {
         match &self.provider {
             #[cfg(feature = "vault")]
             Provider::Vault(key) => self.guarded("rotate", key.rotate().boxed()).await,
-            _ => Err(ProviderError::Refused(
+            _ => Err(ProviderError::Rejected(
                 "its provider does not support on-demand rotation".into(),
             )),
         }

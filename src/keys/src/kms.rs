@@ -124,7 +124,7 @@ impl KmsKey {
             Some(
                 DecryptError::InvalidCiphertextException(_)
                 | DecryptError::IncorrectKeyException(_),
-            ) => ProviderError::Refused(
+            ) => ProviderError::Rejected(
                 "its data key could not be unwrapped: it is corrupt, or belongs to another record or cluster"
                     .to_owned(),
             ),
@@ -171,7 +171,7 @@ fn context(binding: &Binding<'_>) -> HashMap<String, String> {
 
 fn data_key(plaintext: Option<Blob>) -> Result<DataKey, ProviderError> {
     let plaintext = plaintext.map(|blob| Zeroizing::new(blob.into_inner()));
-    super::local::data_key(plaintext).map_err(|fault| ProviderError::Refused(fault.to_string()))
+    super::local::data_key(plaintext).map_err(|fault| ProviderError::Rejected(fault.to_string()))
 }
 
 fn wrapped(ciphertext: Option<Blob>) -> Result<Vec<u8>, ProviderError> {

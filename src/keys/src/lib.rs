@@ -163,7 +163,7 @@ impl SecretKind {
 pub enum KeyError {
     /// The envelope is corrupt, or is bound to another record, version or cluster.
     #[error("could not decrypt the {kind} of {record}: {reason}")]
-    Refused {
+    Rejected {
         /// The name of the secret's kind.
         kind: &'static str,
         /// The record whose secret could not be decrypted.

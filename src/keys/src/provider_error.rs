@@ -6,7 +6,7 @@ pub(super) enum ProviderError {
     /// The provider is unreachable or temporarily unable to serve requests.
     Unavailable(String),
     /// The provider reports that this key can't unwrap the data key.
-    Refused(String),
+    Rejected(String),
     /// The provider reports that the key is disabled or deleted, or denies access to it. Unlike during an
     /// outage, cached data keys must not be used as a fallback.
     #[cfg_attr(

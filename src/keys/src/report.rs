@@ -65,7 +65,7 @@ async fn report(handle: &Handle, keys: &[String]) -> Result<(), ReportError> {
     let principal = format!("node:{node}");
     let actor = Actor { principal, source: String::new(), request_id: String::new(), method: None };
     match handle.propose(&Envelope::new(actor, command), REPORT_TIMEOUT).await? {
-        Committed { outcome: Outcome::Refused(rejection), .. } => {
+        Committed { outcome: Outcome::Rejected(rejection), .. } => {
             Err(ReportError::Rejected(rejection))
         }
         _ => Ok(()),

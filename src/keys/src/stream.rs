@@ -105,12 +105,12 @@ impl Header {
             KeyError::WrongKey { record, sealed_with, have, .. } => {
                 KeyError::WrongKey { kind: KIND, record, sealed_with, have }
             }
-            KeyError::Refused { record, reason, .. } => {
-                KeyError::Refused { kind: KIND, record, reason }
+            KeyError::Rejected { record, reason, .. } => {
+                KeyError::Rejected { kind: KIND, record, reason }
             }
             other => other,
         })?;
-        let bytes = super::local::data_key(Some(opened)).map_err(|fault| KeyError::Refused {
+        let bytes = super::local::data_key(Some(opened)).map_err(|fault| KeyError::Rejected {
             kind: KIND,
             record: "backup".to_owned(),
             reason: fault.to_string(),

@@ -60,7 +60,7 @@ fn bytes(hex_line: &str) -> Vec<u8> {
 
 fn rejection(result: Result<Zeroizing<Vec<u8>>, KeyError>) -> String {
     match result {
-        Err(KeyError::Refused { reason, .. }) => reason,
+        Err(KeyError::Rejected { reason, .. }) => reason,
         other => panic!("expected a rejection, got {other:?}"),
     }
 }
@@ -220,7 +220,7 @@ async fn undecryptable_secret_is_not_rewrapped() {
 
 fn rewrap_rejection(result: Result<Option<Vec<u8>>, KeyError>) -> String {
     match result {
-        Err(KeyError::Refused { reason, .. }) => reason,
+        Err(KeyError::Rejected { reason, .. }) => reason,
         other => panic!("expected a rejection, got {other:?}"),
     }
 }

@@ -137,7 +137,7 @@ impl TransitKey {
         let sample = Zeroizing::new([0; KEY_BYTES]);
         let encrypted = self.encrypt(&STANDARD.encode("one context"), &sample).await?;
         match self.decrypt(Some(&STANDARD.encode("another one")), &encrypted).await {
-            Err(ProviderError::Refused(_)) => Ok(()),
+            Err(ProviderError::Rejected(_)) => Ok(()),
             Err(error) => Err(error),
             Ok(_) => Err(ProviderError::Unavailable(format!(
                 "the key {} does not have key derivation enabled: create another with derived=true",
@@ -160,7 +160,7 @@ impl TransitKey {
             response.map_err(|error| match error {
                 // An encrypt request has no ciphertext that could be invalid, so a rejection means that the
                 // key is unusable.
-                ProviderError::Refused(reason) => ProviderError::Unavailable(reason),
+                ProviderError::Rejected(reason) => ProviderError::Unavailable(reason),
                 error => error,
             })?;
         self.record_version(ciphertext.as_bytes());
@@ -173,13 +173,13 @@ impl TransitKey {
         wrapped_key: &[u8],
     ) -> Result<DataKey, ProviderError> {
         let ciphertext = str::from_utf8(wrapped_key).map_err(|_| {
-            ProviderError::Refused("its data key is not a Vault ciphertext".to_owned())
+            ProviderError::Rejected("its data key is not a Vault ciphertext".to_owned())
         })?;
         let path = format!("{}/decrypt/{}", self.mount, self.name);
         let TransitResponse { data: Decrypted { plaintext } } =
             self.vault.post(&path, &Decrypt { ciphertext, context }).await?;
         let decoded = STANDARD.decode(plaintext.0.as_bytes()).ok().map(Zeroizing::new);
-        super::local::data_key(decoded).map_err(|fault| ProviderError::Refused(fault.to_string()))
+        super::local::data_key(decoded).map_err(|fault| ProviderError::Rejected(fault.to_string()))
     }
 }
 

@@ -284,7 +284,7 @@ impl Vault {
             StatusCode::BAD_REQUEST if reason.contains(NO_SUCH_KEY) => {
                 ProviderError::Denied(reason)
             }
-            StatusCode::BAD_REQUEST => ProviderError::Refused(reason),
+            StatusCode::BAD_REQUEST => ProviderError::Rejected(reason),
             _ => ProviderError::Unavailable(reason),
         })
     }

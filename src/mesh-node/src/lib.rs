@@ -336,7 +336,7 @@ impl Arguments {
         let formation = &member.formation_id;
         let secret = &member.formation_secret;
         let mut config = NodeConfig::new(self.name.clone(), formation.clone(), secret.clone());
-        config.habits = self.emulation.profile()?;
+        config.peer_profile = self.emulation.profile()?;
         config.history = self.emulation.history();
         config.writes_after_tombstone = self.stdin;
         config.endpoint_key = member.certified.as_ref().map(|certified| certified.key.clone());

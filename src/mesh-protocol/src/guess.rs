@@ -31,7 +31,7 @@ impl MeshEndpoint {
         let others: &[Dialect] = match &first {
             // An unversioned peer reads the preamble as part of the response length, finds it invalid, and
             // closes the connection.
-            LinkError::Refused { code, .. } if *code == u64::from(CLOSE_AUTH_FAILED) => {
+            LinkError::Rejected { code, .. } if *code == u64::from(CLOSE_AUTH_FAILED) => {
                 &[Dialect::Unversioned]
             }
             LinkError::Handshake(HandshakeError::Timeout { step: "challenge" }) => {

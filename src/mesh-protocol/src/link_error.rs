@@ -41,7 +41,7 @@ pub enum LinkError {
     /// The peer closed the connection instead of responding. Codes: 1 wrong secret, 2 certificate required,
     /// 3 not discovered by the peer.
     #[error("failed to connect to device: rejected with code {code}: {reason}")]
-    Refused {
+    Rejected {
         /// The application code with which the peer closed the connection.
         code: u64,
         /// The text that the peer sent with its close code.
@@ -89,7 +89,7 @@ impl LinkError {
         match self {
             Self::Connection(_) => !self.is_identity_mismatch(),
             Self::Handshake(HandshakeError::Lost { .. }) => true,
-            Self::Refused { code, .. } => {
+            Self::Rejected { code, .. } => {
                 *code != u64::from(CLOSE_AUTH_FAILED)
                     && *code != u64::from(CLOSE_CERTIFICATE_REQUIRED)
             }

@@ -19,7 +19,7 @@ pub struct Metrics {
     /// Changes, snapshots and tombstones that were new to the observer.
     pub changes_observed: IntCounter,
     /// Events that the cluster journaled.
-    pub changes_journalled: IntCounter,
+    pub changes_journaled: IntCounter,
     /// Events that the cluster already had.
     pub changes_known: IntCounter,
     /// Snapshots that were skipped because their heads were already known.
@@ -85,7 +85,7 @@ impl Metrics {
             frames_ignored: counter(catalog::MESH_FRAMES_IGNORED)?,
             frames_malformed: counter(catalog::MESH_FRAMES_MALFORMED)?,
             changes_observed: counter(catalog::MESH_CHANGES_OBSERVED)?,
-            changes_journalled: counter(catalog::MESH_CHANGES_JOURNALLED)?,
+            changes_journaled: counter(catalog::MESH_CHANGES_JOURNALLED)?,
             changes_known: counter(catalog::MESH_CHANGES_KNOWN)?,
             snapshots_known: counter(catalog::MESH_SNAPSHOTS_KNOWN)?,
             answers: counter(catalog::MESH_ANSWERS)?,

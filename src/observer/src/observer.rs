@@ -22,20 +22,20 @@ pub struct Observer {
     /// The UDP port that each formation last used, which it reuses if this node becomes leader again.
     pub ports: Ports,
     /// Devices that the gateway can't connect to.
-    pub troubles: PeerErrors,
+    pub peer_errors: PeerErrors,
     /// Handles enrollment over the mesh protocol, and provides the formations' listen addresses.
     pub service: Service,
 }
 
 impl From<Observer> for NodeState {
     fn from(observer: Observer) -> Self {
-        let Observer { node_name, metrics, peers, ports, troubles, service } = observer;
+        let Observer { node_name, metrics, peers, ports, peer_errors, service } = observer;
         Self {
             node_name,
             metrics,
             peers,
             ports,
-            peer_errors: troubles,
+            peer_errors,
             enrollment: Arc::new(service.enrollment.clone()),
             formations: Arc::new(service.formations.clone()),
             gateway_certificates: Arc::new(service.gateway_certificates.clone()),

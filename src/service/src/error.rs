@@ -211,7 +211,7 @@ impl From<ProposeError> for Error {
 impl From<MembershipError> for Error {
     fn from(error: MembershipError) -> Self {
         match error {
-            MembershipError::Refused(rejection) => rejection.into(),
+            MembershipError::Rejected(rejection) => rejection.into(),
             MembershipError::Unavailable(_) => Self::new(
                 Kind::Unavailable,
                 "unavailable",
@@ -263,7 +263,7 @@ impl From<KeyError> for Error {
                 Self { source, ..Self::new(Kind::Unavailable, "key_provider_unavailable", detail) }
             }
             KeyError::TooLarge { .. } => Self::new(Kind::TooLarge, "too_large", error.to_string()),
-            KeyError::Refused { .. } | KeyError::WrongKey { .. } => Self::internal(error),
+            KeyError::Rejected { .. } | KeyError::WrongKey { .. } => Self::internal(error),
         }
     }
 }
@@ -295,7 +295,7 @@ impl From<documents::Error> for Error {
 impl From<identity::Error> for Error {
     fn from(error: identity::Error) -> Self {
         match error {
-            identity::Error::Refused(why) => Self::credential_rejected(why),
+            identity::Error::Rejected(why) => Self::credential_rejected(why),
             identity::Error::Unavailable(why) => {
                 Self::new(Kind::Unavailable, "provider_unavailable", why)
             }

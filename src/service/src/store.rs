@@ -134,7 +134,7 @@ impl Store {
     /// Proposes a command with its actor. A rejection is returned as an error.
     pub async fn propose_envelope(&self, envelope: &Envelope) -> Result<Reply<Outcome>, Error> {
         let mut committed = self.cluster.propose(envelope, PROPOSAL_TIMEOUT).await?;
-        if matches!(&committed.outcome, Outcome::Refused(rejection) if rejection.code == DELETION_IN_PROGRESS)
+        if matches!(&committed.outcome, Outcome::Rejected(rejection) if rejection.code == DELETION_IN_PROGRESS)
             && let Ok(Ok(())) = timeout(
                 DELETION_WAIT_MAX,
                 self.wait_for_deletion(&envelope.command, committed.applied_index),
@@ -144,7 +144,7 @@ impl Store {
             committed = self.cluster.propose(envelope, PROPOSAL_TIMEOUT).await?;
         }
         match committed.outcome {
-            Outcome::Refused(rejection) => Err(rejection.into()),
+            Outcome::Rejected(rejection) => Err(rejection.into()),
             outcome => Ok(Reply { value: outcome, index: committed.applied_index }),
         }
     }

@@ -58,7 +58,7 @@ impl Fixture {
 
     fn config(&self, name: &str, profile: PeerProfile) -> NodeConfig {
         let config = NodeConfig::new(name, "field", self.credentials.formation_secret().clone());
-        NodeConfig { habits: profile, pacing: Pacing::Unlimited, ..config }
+        NodeConfig { peer_profile: profile, pacing: Pacing::Unlimited, ..config }
     }
 
     async fn document(&self, key: &str) -> Value {

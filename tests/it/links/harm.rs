@@ -179,7 +179,7 @@ fn old_identity_is_dialed_once_at_an_address_that_another_device_has_taken() {
 fn device_that_keeps_resending_its_documents_raises_a_problem() {
     run(Shape::radio(2_000_000, 0.0), async |site| {
         // This profile offers all of its latest-only documents every five seconds.
-        site.config.habits = PeerProfile::default();
+        site.config.peer_profile = PeerProfile::default();
         site.link.set_up(true);
         site.device =
             wait_for("the device's port", TIMEOUT, || MeshNode::start(site.config.clone())).await;

@@ -50,7 +50,7 @@ impl Site {
         let link = ShapedLink::start(shape).expect("a link");
         link.set_up(false);
         let mut config = NodeConfig::new("unit-7", "field", secret);
-        config.habits = PeerProfile::PeatMesh(PeatMesh::peat_node());
+        config.peer_profile = PeerProfile::PeatMesh(PeatMesh::peat_node());
         config.bind = link.device_bind();
         let sockets = vec![link.route_to(gateway).expect("a route")];
         config.peers =

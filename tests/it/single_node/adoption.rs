@@ -54,7 +54,7 @@ impl OldDevice {
         let mut config = NodeConfig::new(self.name(), "field", genesis(1).formation_secret());
         config.endpoint_key = Some(SecretKey::from_bytes(&self.key.to_bytes()));
         config.peers = peers.to_vec();
-        config.habits = profile;
+        config.peer_profile = profile;
         let node = MeshNode::start(config).await.expect("a device starts");
         certificates::publish(&node, &self.certificate, now_ms()).expect("published");
         let fields = [("a", 1), ("b", 2)].map(|(name, value)| (name.to_owned(), json!(value)));

@@ -229,8 +229,8 @@ impl Bootstrap<'_> {
             }
         }
         if let Some(orchestrator) = &self.config.orchestrator {
-            let founders = orchestrator.borrow().clone();
-            return match self.other_initial_members(founders, &nodes) {
+            let initial_members = orchestrator.borrow().clone();
+            return match self.other_initial_members(initial_members, &nodes) {
                 Ok(others) => self.agree(others, true).await,
                 Err(reason) => {
                     let reasons = [reason].into_iter().chain(missing.into_iter().flatten());
@@ -279,10 +279,10 @@ impl Bootstrap<'_> {
     /// with different counts can't form two clusters.
     fn other_initial_members(
         &self,
-        founders: InitialMembers,
+        initial_members: InitialMembers,
         nodes: &BTreeMap<u64, IdentifiedNode>,
     ) -> Result<Vec<IdentifiedNode>, String> {
-        let names = match founders {
+        let names = match initial_members {
             InitialMembers::Named(names) => names,
             InitialMembers::Nobody(reason) => return Err(reason),
         };

@@ -185,13 +185,13 @@ impl Bootstrapper<'_> {
                 self.handshakes.join(address, cluster_id, member, self.core.boot_id).await;
             responded = Some(match response.map(result_from_wire) {
                 Ok(ChangeResult::Changed(_)) => return Ok("the log from the leader".to_owned()),
-                Ok(ChangeResult::Refused(rejection))
+                Ok(ChangeResult::Rejected(rejection))
                     if rejection.code == state_code::NODE_REMOVED =>
                 {
                     self.exit.leave(self.core).await;
                     return Ok(rejection.detail);
                 }
-                Ok(ChangeResult::Refused(rejection)) => rejection.detail,
+                Ok(ChangeResult::Rejected(rejection)) => rejection.detail,
                 Ok(ChangeResult::Nothing(why) | ChangeResult::Unknown(why)) => {
                     format!("{address}: {why}")
                 }
@@ -206,7 +206,7 @@ impl Bootstrapper<'_> {
     /// joining, in which case the orchestrator knows what an operator can do.
     fn describe_missing_members(&self, missing: String) -> String {
         let orchestrator = self.bootstrap.config.orchestrator.as_ref();
-        match orchestrator.map(|founders| founders.borrow().clone()) {
+        match orchestrator.map(|peers| peers.borrow().clone()) {
             Some(InitialMembers::Nobody(reason)) => format!("{reason}; {missing}"),
             Some(InitialMembers::Named(_)) | None => missing,
         }

@@ -116,7 +116,7 @@ impl Announcer<'_> {
 
     /// Returns whether the result makes this node exit.
     async fn handle_result(&self, from: NodeId, result: ChangeResult) -> bool {
-        let ChangeResult::Refused(rejection) = result else { return false };
+        let ChangeResult::Rejected(rejection) = result else { return false };
         // A member with an outdated membership must not stop a process that a leader has accepted.
         let may_stop = self.core.leader() == Some(from) || self.core.leader_age().is_none();
         match rejection.code.as_str() {

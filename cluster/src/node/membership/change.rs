@@ -145,10 +145,10 @@ impl Members<'_> {
         let envelope = Envelope::new(actor.clone(), Command::RecordMembership(command));
         match self.proposals.propose_leader_work(&envelope, RECORD_TIMEOUT).await {
             Ok(committed) => match committed.outcome {
-                Outcome::Refused(rejection) if rejection.kind == RejectionKind::Fenced => {
+                Outcome::Rejected(rejection) if rejection.kind == RejectionKind::Fenced => {
                     Err(ChangeResult::NotLeader(None))
                 }
-                Outcome::Refused(rejection) => Err(ChangeResult::Refused(rejection)),
+                Outcome::Rejected(rejection) => Err(ChangeResult::Rejected(rejection)),
                 _ => Ok(committed.applied_index),
             },
             Err(ProposeError::Unknown(reason)) => Err(ChangeResult::Unknown(reason)),

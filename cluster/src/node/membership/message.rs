@@ -105,7 +105,7 @@ pub(super) fn result_to_wire(result: ChangeResult) -> proto::MembershipResponse 
         ChangeResult::NotLeader(leader) => {
             Wire::NotLeader(proto::NotLeader { leader: leader.unwrap_or_default() })
         }
-        ChangeResult::Refused(rejection) => Wire::Refused(codec::encode(&rejection).into()),
+        ChangeResult::Rejected(rejection) => Wire::Refused(codec::encode(&rejection).into()),
         ChangeResult::Nothing(reason) => Wire::Unavailable(reason),
         ChangeResult::Unknown(reason) => Wire::Unknown(reason),
     };
@@ -124,7 +124,7 @@ pub(crate) fn result_from_wire(response: proto::MembershipResponse) -> ChangeRes
             ChangeResult::NotLeader((other.leader != 0).then_some(other.leader))
         }
         Some(Wire::Refused(bytes)) => match codec::decode_exact(&bytes) {
-            Ok(rejection) => ChangeResult::Refused(rejection),
+            Ok(rejection) => ChangeResult::Rejected(rejection),
             Err(error) => {
                 ChangeResult::Unknown(format!("could not read the leader's response: {error}"))
             }

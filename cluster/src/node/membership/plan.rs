@@ -37,7 +37,7 @@ impl Members<'_> {
         if let Some(expected) = request.expected
             && expected != context.index()
         {
-            return Err(ChangeResult::Refused(Rejection::new(
+            return Err(ChangeResult::Rejected(Rejection::new(
                 RejectionKind::PreconditionFailed,
                 state_code::PRECONDITION_FAILED,
                 format!(

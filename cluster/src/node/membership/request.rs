@@ -41,7 +41,7 @@ pub(crate) enum ChangeResult {
     /// No effect: the node isn't the leader. Contains the leader that the node knows of.
     NotLeader(Option<u64>),
     /// No effect, and the same request would be rejected again.
-    Refused(Rejection),
+    Rejected(Rejection),
     /// No effect, but a retry may succeed.
     Nothing(String),
     /// The request may have been executed.

@@ -40,8 +40,8 @@ impl MembershipRouter {
         loop {
             let nothing = match self.try_change(&request, deadline).await {
                 ChangeResult::Changed(changed) => return Ok(changed),
-                ChangeResult::Refused(rejection) => {
-                    return Err(MembershipError::Refused(rejection));
+                ChangeResult::Rejected(rejection) => {
+                    return Err(MembershipError::Rejected(rejection));
                 }
                 ChangeResult::Unknown(reason) => return Err(MembershipError::Unknown(reason)),
                 ChangeResult::NotLeader(_) => "the target node is no longer the leader".to_owned(),
@@ -119,7 +119,7 @@ impl MembershipRouter {
         let request = Request { operation: Operation::Join(joining), actor, expected: None };
         let response = match self.change_members(request, JOIN_TIMEOUT).await {
             Ok(changed) => ChangeResult::Changed(changed),
-            Err(MembershipError::Refused(rejection)) => ChangeResult::Refused(rejection),
+            Err(MembershipError::Rejected(rejection)) => ChangeResult::Rejected(rejection),
             Err(MembershipError::Unavailable(reason)) => ChangeResult::Nothing(reason),
             Err(MembershipError::Unknown(reason)) => ChangeResult::Unknown(reason),
         };

@@ -12,7 +12,7 @@ use crate::membership::code;
 use crate::node::handshake::IdentifiedNode;
 
 pub(super) fn rejected(kind: RejectionKind, code: &str, detail: impl Into<String>) -> ChangeResult {
-    ChangeResult::Refused(Rejection::new(kind, code, detail))
+    ChangeResult::Rejected(Rejection::new(kind, code, detail))
 }
 
 impl Members<'_> {

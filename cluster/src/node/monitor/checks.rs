@@ -36,7 +36,7 @@ pub struct NodeHealth {
     /// How long syncs of the write-ahead log took.
     pub syncs: SyncTimes,
     /// How long the in-flight sync has taken so far; `None` if no sync is in flight.
-    pub sync_under_way: Option<Duration>,
+    pub sync_in_flight: Option<Duration>,
     /// Size and free space of the data directory's file system; zeros until first measured.
     pub space: Space,
     /// The levels that apply to that file system.
@@ -93,7 +93,7 @@ impl Checks {
         NodeHealth {
             alarms: core.health.alarms(),
             syncs: core.store.syncs().times(),
-            sync_under_way: core.store.syncs().in_flight(),
+            sync_in_flight: core.store.syncs().in_flight(),
             space: Space {
                 free_bytes: count(&self.free_bytes),
                 total_bytes: count(&self.total_bytes),

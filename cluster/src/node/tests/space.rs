@@ -62,7 +62,7 @@ async fn writes_are_rejected_until_a_quorum_has_space() {
     let delete =
         Command::DeleteOrganization(DeleteOrganization { org_id, expected_revision: None });
     let deleted = cluster.handle(2).propose(&Envelope::new(actor(), delete), TIMEOUT).await;
-    assert!(!matches!(deleted.unwrap().outcome, Outcome::Refused(_)), "deletions are accepted");
+    assert!(!matches!(deleted.unwrap().outcome, Outcome::Rejected(_)), "deletions are accepted");
     let revoke = Command::ChangeAccess(Box::new(ChangeAccess::DeleteApiToken(
         ScopedId::parse("leaked").unwrap(),
     )));

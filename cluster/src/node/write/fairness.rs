@@ -59,13 +59,13 @@ pub(crate) fn organization(command: &Command) -> Option<OrgId> {
         Command::RequestEnrollment(c) => &c.org_id,
         Command::DenyEnrollment(c) => &c.org_id,
         Command::ReopenEnrollment(c) => &c.org_id,
-        Command::RedriveLetters(c) => &c.org_id,
-        Command::DiscardLetters(c) => &c.org_id,
+        Command::RedriveDeadLetters(c) => &c.org_id,
+        Command::DiscardDeadLetters(c) => &c.org_id,
         Command::SeekSink(c) => &c.org_id,
         Command::ChangeIngress(c) => &c.org_id,
         Command::Extension(c) => c.organization()?,
         Command::UpdateSettings(_)
-        | Command::RecordRefusals(_)
+        | Command::RecordRejections(_)
         | Command::RecordAccesses(_)
         | Command::ReportKeys(_)
         | Command::BeginRewrap(_) => return None,
@@ -83,10 +83,10 @@ pub(crate) fn organization(command: &Command) -> Option<OrgId> {
         | Command::ReportIngress(_)
         | Command::CommitCursors(_)
         | Command::TrimJournal(_)
-        | Command::RememberPeers(_)
+        | Command::RecordPeers(_)
         | Command::RaiseVersion(_)
         | Command::RecordMembership(_)
-        | Command::SettleLetters(_)
+        | Command::SettleDeadLetters(_)
         | Command::ReportSink(_)
         | Command::ReportForwarding(_)
         | Command::ReportJob(_)
@@ -108,15 +108,15 @@ struct Shared {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriteCounts {
     /// Writes currently in flight.
-    pub under_way: u64,
+    pub in_flight: u64,
     /// Writes currently waiting for a permit.
     pub waiting: u64,
     /// Writes rejected because their organization had too many waiting.
-    pub refused_share: u64,
+    pub rejected_share: u64,
     /// Writes rejected because too many were waiting, or because they waited too long.
-    pub refused_full: u64,
+    pub rejected_full: u64,
     /// Writes rejected because this node's apply lag was too high.
-    pub refused_lag: u64,
+    pub rejected_lag: u64,
 }
 
 #[derive(Default)]
@@ -173,7 +173,7 @@ impl FairPermits {
         match tokio::time::timeout_at(deadline, turn).await {
             Ok(Ok(permit)) => Ok(permit),
             _ => {
-                self.lock().counts.refused_full += 1;
+                self.lock().counts.rejected_full += 1;
                 Err(ProposeError::Overloaded)
             }
         }
@@ -186,7 +186,7 @@ impl FairPermits {
 
     /// Counts a write that was rejected because of apply lag.
     pub(crate) fn count_lag_rejection(&self) {
-        self.lock().counts.refused_lag += 1;
+        self.lock().counts.rejected_lag += 1;
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -196,8 +196,8 @@ impl FairPermits {
     /// Returns the maximum number of permits that one organization may hold while `organizations` are writing.
     fn share(&self, organizations: usize) -> usize {
         match organizations {
-            0 | 1 => self.0.limits.under_way_max,
-            _ => (self.0.limits.under_way_max * 3).div_ceil(4).max(1),
+            0 | 1 => self.0.limits.in_flight_max,
+            _ => (self.0.limits.in_flight_max * 3).div_ceil(4).max(1),
         }
     }
 
@@ -209,21 +209,21 @@ impl FairPermits {
         let queue = queues.entry(key.clone()).or_default();
         if queue.waiting.is_empty()
             && queue.in_flight < self.share(organizations)
-            && counts.under_way < limits.under_way_max as u64
+            && counts.in_flight < limits.in_flight_max as u64
         {
             queue.in_flight += 1;
-            counts.under_way += 1;
+            counts.in_flight += 1;
             return Ok(PermitRequest::Granted(self.new_permit(key)));
         }
         let limit = limits.waiting_per_organization_max;
         if queue.waiting.len() >= limit {
-            counts.refused_share += 1;
+            counts.rejected_share += 1;
             // A rejected write must not leave an empty queue in the map.
             forget_idle(queues, key);
             return Err(ProposeError::OverShare { limit });
         }
         if counts.waiting >= limits.waiting_max as u64 {
-            counts.refused_full += 1;
+            counts.rejected_full += 1;
             forget_idle(queues, key);
             return Err(ProposeError::Overloaded);
         }
@@ -244,7 +244,7 @@ impl FairPermits {
 
     fn release(&self, key: &Key) {
         let mut state = self.lock();
-        state.counts.under_way -= 1;
+        state.counts.in_flight -= 1;
         if let Some(queue) = state.queues.get_mut(key) {
             queue.in_flight -= 1;
             if !queue.waiting.is_empty() && !queue.has_turn {
@@ -258,7 +258,7 @@ impl FairPermits {
 
     /// Assigns free permits to the waiting queues, round-robin.
     fn fill(&self, state: &mut State) {
-        while state.counts.under_way < self.0.limits.under_way_max as u64 {
+        while state.counts.in_flight < self.0.limits.in_flight_max as u64 {
             let Some(next) = state.turns.pop_front() else { break };
             self.serve(state, next);
         }
@@ -282,7 +282,7 @@ impl FairPermits {
                 continue;
             }
             queue.in_flight += 1;
-            counts.under_way += 1;
+            counts.in_flight += 1;
             break;
         }
         if !queue.waiting.is_empty() && queue.in_flight < share {
@@ -316,7 +316,7 @@ mod tests {
 
     fn limits() -> WriteLimits {
         WriteLimits {
-            under_way_max: 8,
+            in_flight_max: 8,
             waiting_per_organization_max: 20,
             waiting_max: 50,
             ..WriteLimits::default()
@@ -359,9 +359,9 @@ mod tests {
             Err(ProposeError::OverShare { limit: 20 })
         ));
         let _c = given(&permits, "c");
-        assert_eq!(permits.counts().under_way, 8);
+        assert_eq!(permits.counts().in_flight, 8);
         assert_eq!(permits.counts().waiting, 20);
-        assert_eq!(permits.counts().refused_share, 1);
+        assert_eq!(permits.counts().rejected_share, 1);
         drop((flood, queued, b));
     }
 
@@ -370,7 +370,7 @@ mod tests {
         let permits = FairPermits::new(WriteLimits::default());
         for _ in 0..100 {
             let held: Vec<_> = (0..256).map(|n| given(&permits, &format!("org-{n}"))).collect();
-            assert_eq!(permits.counts().under_way, held.len() as u64);
+            assert_eq!(permits.counts().in_flight, held.len() as u64);
         }
         assert_eq!(permits.counts(), WriteCounts::default());
     }
@@ -390,7 +390,7 @@ mod tests {
         // completes.
         drop(flood.pop());
         let served = queued.iter_mut().filter_map(|turn| turn.try_recv().ok()).collect::<Vec<_>>();
-        assert_eq!((served.len(), permits.counts().under_way), (3, 8));
+        assert_eq!((served.len(), permits.counts().in_flight), (3, 8));
     }
 
     #[test]
@@ -467,7 +467,7 @@ mod tests {
                 _ => {}
             }
             let counts = permits.counts();
-            assert!(counts.under_way <= 8 && counts.waiting <= 50, "seed {seed}: {counts:?}");
+            assert!(counts.in_flight <= 8 && counts.waiting <= 50, "seed {seed}: {counts:?}");
             let state = permits.lock();
             let several = state.queues.len() > 1;
             for (key, queue) in &state.queues {
@@ -478,13 +478,13 @@ mod tests {
                     "seed {seed}: {key:?} took more than its share"
                 );
             }
-            let idle = state.counts.under_way < 8 && !state.turns.is_empty();
+            let idle = state.counts.in_flight < 8 && !state.turns.is_empty();
             assert!(!idle, "seed {seed}: a permit is free while an eligible write is waiting");
         }
         drop(turns);
         drop(held);
         let counts = permits.counts();
-        assert_eq!((counts.under_way, counts.waiting), (0, 0));
+        assert_eq!((counts.in_flight, counts.waiting), (0, 0));
         assert!(permits.lock().queues.is_empty());
     }
 
@@ -495,6 +495,6 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(1);
         let result = permits.acquire(org("a"), deadline).await;
         assert!(matches!(result, Err(ProposeError::Overloaded)));
-        assert_eq!(permits.counts().refused_full, 1);
+        assert_eq!(permits.counts().rejected_full, 1);
     }
 }

@@ -85,7 +85,7 @@ pub(super) fn record_request(
     let result = match verdict {
         Err(rejection) => rejection.code(),
         // Each rejection in the command already has its own entry.
-        _ if action == AuditAction::Refused => return Ok(()),
+        _ if action == AuditAction::Rejected => return Ok(()),
         _ => DONE,
     };
     let chain = match &org {

@@ -84,7 +84,7 @@ fn decide_repair(
     coverage.repair = None;
     cursor.round = Some(work.entry.index);
     cursor.checkpoint = checkpoint;
-    cursor.trouble = None;
+    cursor.last_failure = None;
     cursors::write(work, &sink.org_id, &sink.sink_id, cursor)?;
     Ok(coverage)
 }

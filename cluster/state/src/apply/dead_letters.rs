@@ -33,10 +33,10 @@ pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleDeadLetters) ->
     let Some(mut cursor) = query::cursor(&work.rows, &org_id, &sink_id)? else {
         return Ok(Outcome::Done);
     };
-    let DeadLetterReport { set_aside, delivered, refused } = report;
+    let DeadLetterReport { dead_lettered, delivered, refused } = report;
     let mut count = cursor.letters.unwrap_or_default();
     let mut last_row = None;
-    for event in set_aside {
+    for event in dead_lettered {
         let sequence = event.sequence;
         let row = match &event.staged {
             Some(staged) => staged_row(work, &org_id, staged)?.alone(sequence),
@@ -54,7 +54,7 @@ pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleDeadLetters) ->
     for event in refused {
         let stored = query::dead_letter(&work.rows, &org_id, &sink_id, event.sequence)?;
         let Some(mut letter) = stored else { continue };
-        letter.state = DeadLetterState::Refused;
+        letter.state = DeadLetterState::Rejected;
         letter.attempts = letter.attempts.saturating_add(event.attempts);
         letter.answer = truncate_response(&event.answer);
         letter.answer_headers = event.answer_headers.map(ResponseHeader::bounded);
@@ -77,7 +77,7 @@ pub(super) fn redrive(
     jobs::finish_redrives(work, org_id)?;
     let mut sequences = Vec::new();
     for mut letter in selected(work, org_id, sink_id, choice)? {
-        if letter.state == DeadLetterState::Refused {
+        if letter.state == DeadLetterState::Rejected {
             letter.state = DeadLetterState::Due;
             write(work, org_id, sink_id, &letter)?;
             sequences.push(letter.sequence);
@@ -132,7 +132,7 @@ fn decided(work: &mut ApplyContext<'_>, org: &OrgId, sink_id: &SinkId, letters: 
         sink::resume(work, sink)?;
     }
     work.effects.letters = true;
-    Ok(Outcome::Letters(letters))
+    Ok(Outcome::DeadLetters(letters))
 }
 
 fn staged_row(
@@ -201,7 +201,7 @@ fn add_dead_letter(
         app_id: stored.app_id,
         document: stored.document,
         event_id: stored.event_id,
-        state: if was_tried { DeadLetterState::Refused } else { DeadLetterState::Due },
+        state: if was_tried { DeadLetterState::Rejected } else { DeadLetterState::Due },
         attempts: event.attempts,
         answer: truncate_response(&event.answer),
         answer_headers: event.answer_headers.map(ResponseHeader::bounded),
@@ -209,7 +209,7 @@ fn add_dead_letter(
         refused_at: was_tried.then_some(work.entry.now),
         bytes,
     };
-    work.rows.put(Space::LetterEvent, keys::dead_letter(org, sink_id, sequence), encoded)?;
+    work.rows.put(Space::DeadLetterEvent, keys::dead_letter(org, sink_id, sequence), encoded)?;
     write(work, org, sink_id, &letter)
 }
 
@@ -223,7 +223,7 @@ fn remove(
     let Some(letter) = query::dead_letter(&work.rows, org, sink_id, sequence)? else {
         return Ok(());
     };
-    for space in [Space::Letter, Space::LetterEvent] {
+    for space in [Space::DeadLetter, Space::DeadLetterEvent] {
         work.rows.delete(space, keys::dead_letter(org, sink_id, sequence))?;
     }
     count.letters = count.letters.saturating_sub(1);
@@ -238,7 +238,7 @@ fn write(
     letter: &DeadLetter,
 ) -> Decided<()> {
     let key = keys::dead_letter(org, sink_id, letter.sequence);
-    Ok(work.rows.put_record(Space::Letter, key, letter)?)
+    Ok(work.rows.put_record(Space::DeadLetter, key, letter)?)
 }
 
 fn truncate_response(text: &str) -> String {

@@ -12,18 +12,18 @@ use crate::record::AuditAction;
 /// Records a sink status update, unless the sink has been modified in the meantime, in which case the
 /// update may refer to a different destination.
 pub(super) fn report(work: &mut ApplyContext<'_>, actor: &Actor, command: ReportSink) -> Decided {
-    let ReportSink { org_id, sink_id, revision, news, .. } = command;
+    let ReportSink { org_id, sink_id, revision, update, .. } = command;
     let sink = sink_row::existing(work, &org_id, &sink_id)?;
     check_revision(Some(revision), sink.revision)?;
-    match news {
-        SinkUpdate::Tried { attempts, trouble } => {
-            sink_history::note(work, &sink, attempts, trouble)?
+    match update {
+        SinkUpdate::Tried { attempts, last_failure } => {
+            sink_history::note(work, &sink, attempts, last_failure)?
         }
         SinkUpdate::CatchesUp(through) | SinkUpdate::LacksImages(through) => {
             let last = query::counters(&work.rows, &org_id)?.journal_last;
             let mut cursor = query::cursor(&work.rows, &org_id, &sink_id)?.unwrap_or_default();
             cursor.by_content_through = cursor.by_content_through.max(Some(through.min(last)));
-            if matches!(news, SinkUpdate::LacksImages(_)) && cursor.is_catching_up() {
+            if matches!(update, SinkUpdate::LacksImages(_)) && cursor.is_catching_up() {
                 cursor.missed = Some((cursor.acknowledged + 1, cursor.needs_journal_after()));
             }
             cursors::write(work, &org_id, &sink_id, cursor)?;

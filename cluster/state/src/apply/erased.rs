@@ -137,7 +137,7 @@ pub(super) fn accept(
 }
 
 /// Writes the records of the documents that were erased before cluster version 10, as far as they are remembered.
-pub(super) fn remember_all(work: &mut ApplyContext<'_>) -> Decided<()> {
+pub(super) fn record_all(work: &mut ApplyContext<'_>) -> Decided<()> {
     for formation in all_formations(&work.rows)? {
         let org = &formation.org_id;
         let app = &formation.app_id;

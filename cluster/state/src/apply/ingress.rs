@@ -138,16 +138,16 @@ fn store(work: &mut ApplyContext<'_>, org: &OrgId, command: &IngressCommand) -> 
         return Ok(());
     }
     let Some(failure) = &command.failure else { return Ok(()) };
-    let count = query::count_ingress_commands(&work.rows, Space::IngressLetter, Some(org))?;
+    let count = query::count_ingress_commands(&work.rows, Space::IngressDeadLetter, Some(org))?;
     if count >= INGRESS_DEAD_LETTERS_MAX
         && let Some(oldest) = query::ingress_dead_letters(&work.rows, org, None, 1)?.first()
     {
-        work.rows.delete(Space::IngressLetter, keys::ingress_command(org, oldest.id))?;
+        work.rows.delete(Space::IngressDeadLetter, keys::ingress_command(org, oldest.id))?;
         let mut cursor = query::ingress_cursor(&work.rows, org)?;
         cursor.evicted = cursor.evicted.saturating_add(1);
         work.rows.put_record(Space::IngressCursor, keys::organization(org), &cursor)?;
     }
-    work.rows.put_record(Space::IngressLetter, key, command)?;
+    work.rows.put_record(Space::IngressDeadLetter, key, command)?;
     let actor = Actor {
         principal: INGRESS_PRINCIPAL.to_owned(),
         source: "nats".to_owned(),
@@ -156,7 +156,7 @@ fn store(work: &mut ApplyContext<'_>, org: &OrgId, command: &IngressCommand) -> 
     };
     let target = &command.message.subject;
     let result = &failure.code;
-    let new = NewEntry { actor: &actor, action: AuditAction::Refused, target, result, count: 1 };
+    let new = NewEntry { actor: &actor, action: AuditAction::Rejected, target, result, count: 1 };
     Ok(append(&mut work.rows, &work.entry, Some(org), new)?)
 }
 
@@ -179,13 +179,13 @@ pub(super) fn change(
         None => query::ingress_dead_letters(&work.rows, &org, None, usize::MAX)?,
         Some(id) => {
             let key = keys::ingress_command(&org, id);
-            let dead_letter = query::record(&work.rows, Space::IngressLetter, &key)?;
+            let dead_letter = query::record(&work.rows, Space::IngressDeadLetter, &key)?;
             vec![found(dead_letter, || Message::IngressDeadLetterNotFound { id })?]
         }
     };
     let count = selected.len() as u64;
     for mut command in selected {
-        work.rows.delete(Space::IngressLetter, keys::ingress_command(&org, command.id))?;
+        work.rows.delete(Space::IngressDeadLetter, keys::ingress_command(&org, command.id))?;
         if replays {
             command.state = IngressState::Queued;
             command.failure = None;
@@ -195,5 +195,5 @@ pub(super) fn change(
         }
     }
     work.effects.letters = true;
-    Ok(Outcome::Letters(count))
+    Ok(Outcome::DeadLetters(count))
 }

@@ -104,9 +104,9 @@ pub(super) fn cancel(work: &mut ApplyContext<'_>, command: &CancelJob) -> Decide
         for letter in query::dead_letters_of_job(&work.rows, &job)? {
             let key = keys::dead_letter(org, sink_id, letter.sequence);
             work.rows.put_record(
-                Space::Letter,
+                Space::DeadLetter,
                 key,
-                &DeadLetter { state: DeadLetterState::Refused, ..letter },
+                &DeadLetter { state: DeadLetterState::Rejected, ..letter },
             )?;
         }
         work.effects.letters = true;

@@ -43,7 +43,7 @@ pub(super) fn raise(work: &mut ApplyContext<'_>, actor: &Actor, command: &RaiseV
         super::access::trust_all_directories(work)?;
     }
     if passed.contains(&ERASURE_RECORDS_FROM) {
-        super::erased::remember_all(work)?;
+        super::erased::record_all(work)?;
     }
     if passed.contains(&SINK_ROUTES_FROM) {
         work.rows.put_record(Space::Cluster, keys::proxied_sinks_from(), &(work.entry.now + 1))?;

@@ -10,18 +10,18 @@ use crate::rejection::Message;
 
 /// Writes one entry per rejection, to its organization's chain if the organization exists.
 pub(super) fn record(work: &mut ApplyContext<'_>, command: RecordRejections) -> Decided {
-    let count = command.refusals.len();
+    let count = command.rejections.len();
     if count > REJECTIONS_PER_COMMAND_MAX {
         return reject(Message::TooManyRejections { count });
     }
-    for record in command.refusals {
+    for record in command.rejections {
         let chain = match record.org_id {
             Some(org) if query::has_organization(&work.rows, &org)? => Some(org),
             _ => None,
         };
         let new = NewEntry {
             actor: &record.actor,
-            action: AuditAction::Refused,
+            action: AuditAction::Rejected,
             target: &record.target,
             result: &record.code,
             count: record.count.max(1),

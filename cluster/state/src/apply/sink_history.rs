@@ -40,7 +40,7 @@ pub(super) fn forget_responses(work: &mut ApplyContext<'_>, sink: &Sink) -> Deci
     if attempts.fold(false, |is_changed, attempt| forget(&mut attempt.answer) | is_changed) {
         work.rows.put_record(Space::SinkHistory, keys::sink(org_id, sink_id), &history)?;
     }
-    if cursor.trouble.as_mut().is_some_and(|failure| forget(&mut failure.reason)) {
+    if cursor.last_failure.as_mut().is_some_and(|failure| forget(&mut failure.reason)) {
         cursors::write(work, org_id, sink_id, cursor)?;
     }
     Ok(())
@@ -59,19 +59,19 @@ pub(super) fn note(
     work: &mut ApplyContext<'_>,
     sink: &Sink,
     attempts: Vec<Attempt>,
-    trouble: Option<DeliveryFailure>,
+    last_failure: Option<DeliveryFailure>,
 ) -> Decided<()> {
     let Sink { org_id, sink_id, .. } = sink;
     let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
     let mut history = query::sink_history(&work.rows, org_id, sink_id)?;
-    if trouble.is_none() && (cursor.trouble.is_some() || !sink.enabled) {
+    if last_failure.is_none() && (cursor.last_failure.is_some() || !sink.enabled) {
         history.recovered_at = Some(work.entry.now);
     }
     history.attempts.extend(attempts);
     history.attempts.drain(..history.attempts.len().saturating_sub(ATTEMPTS_KEPT));
     work.rows.put_record(Space::SinkHistory, keys::sink(org_id, sink_id), &history)?;
-    if cursor.trouble != trouble {
-        cursor.trouble = trouble;
+    if cursor.last_failure != last_failure {
+        cursor.last_failure = last_failure;
         cursors::write(work, org_id, sink_id, cursor)?;
     }
     Ok(())

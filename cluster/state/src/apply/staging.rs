@@ -50,8 +50,10 @@ pub(super) fn referenced_parts(command: &Command) -> Vec<Vec<u8>> {
                 }
             }
         }
-        Command::SettleLetters(settle) => {
-            for staged in settle.report.set_aside.iter().filter_map(|event| event.staged.as_ref()) {
+        Command::SettleDeadLetters(settle) => {
+            for staged in
+                settle.report.dead_lettered.iter().filter_map(|event| event.staged.as_ref())
+            {
                 add(&settle.org_id, &staged.app_id, &staged.document, &staged.id, staged.parts);
             }
         }

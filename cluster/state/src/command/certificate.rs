@@ -64,7 +64,7 @@ pub enum Entitlement {
     Provider {
         /// The credential's holder and the rule that matched.
         #[n(0)]
-        voucher: Box<Attestation>,
+        attestation: Box<Attestation>,
         /// When the credential expires, in Unix ms. Its use need not be tracked after that.
         #[n(1)]
         proof_ends_at: u64,

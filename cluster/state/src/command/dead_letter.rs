@@ -35,7 +35,7 @@ pub struct SettleDeadLetters {
 pub struct DeadLetterReport {
     /// Events to dead-letter, ordered by sequence.
     #[n(0)]
-    pub set_aside: Vec<RejectedEvent>,
+    pub dead_lettered: Vec<RejectedEvent>,
     /// Dead letters that have been delivered.
     #[n(1)]
     pub delivered: Vec<u64>,
@@ -46,12 +46,12 @@ pub struct DeadLetterReport {
 
 impl DeadLetterReport {
     pub(super) fn has_response_headers(&self) -> bool {
-        self.set_aside.iter().chain(&self.refused).any(|event| event.answer_headers.is_some())
+        self.dead_lettered.iter().chain(&self.refused).any(|event| event.answer_headers.is_some())
     }
 
     /// Makes the report compatible with a cluster below version 7.
     pub fn drop_response_headers(&mut self) {
-        for event in self.set_aside.iter_mut().chain(&mut self.refused) {
+        for event in self.dead_lettered.iter_mut().chain(&mut self.refused) {
             event.answer_headers = None;
         }
     }

@@ -26,7 +26,7 @@ pub struct ReportSink {
     pub revision: u64,
     /// The status update to record.
     #[n(4)]
-    pub news: SinkUpdate,
+    pub update: SinkUpdate,
 }
 
 /// A sink status update.
@@ -40,7 +40,7 @@ pub enum SinkUpdate {
         attempts: Vec<Attempt>,
         /// Why deliveries fail; `None` while the destination accepts events.
         #[n(1)]
-        trouble: Option<DeliveryFailure>,
+        last_failure: Option<DeliveryFailure>,
     },
     /// The sink is about to receive its documents as of this sequence. A later leader must not deliver the
     /// journal's events up to this sequence, because they are older than those documents.

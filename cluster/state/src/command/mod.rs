@@ -227,7 +227,7 @@ pub enum Command {
     #[n(10)]
     UpdateSettings(#[n(0)] UpdateSettings),
     #[n(11)]
-    RecordRefusals(#[n(0)] RecordRejections),
+    RecordRejections(#[n(0)] RecordRejections),
     #[n(12)]
     IssueCertificate(#[n(0)] IssueCertificate),
     #[n(13)]
@@ -255,9 +255,9 @@ pub enum Command {
     #[n(22)]
     ExportCredentials(#[n(0)] ExportCredentials),
     #[n(23)]
-    RedriveLetters(#[n(0)] RedriveDeadLetters),
+    RedriveDeadLetters(#[n(0)] RedriveDeadLetters),
     #[n(24)]
-    DiscardLetters(#[n(0)] DiscardDeadLetters),
+    DiscardDeadLetters(#[n(0)] DiscardDeadLetters),
     #[n(25)]
     SeekSink(#[n(0)] SeekSink),
     #[n(64)]
@@ -296,13 +296,13 @@ pub enum Command {
     #[n(38)]
     TrimJournal(#[n(0)] TrimJournal),
     #[n(39)]
-    RememberPeers(#[n(0)] RecordPeers),
+    RecordPeers(#[n(0)] RecordPeers),
     #[n(40)]
     RaiseVersion(#[n(0)] RaiseVersion),
     #[n(44)]
     RecordMembership(#[n(0)] RecordMembership),
     #[n(45)]
-    SettleLetters(#[n(0)] SettleDeadLetters),
+    SettleDeadLetters(#[n(0)] SettleDeadLetters),
     #[n(46)]
     ReportSink(#[n(0)] ReportSink),
     #[n(60)]

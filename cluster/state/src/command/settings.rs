@@ -44,7 +44,7 @@ pub const IDEMPOTENCY_RETENTION_MS: std::ops::RangeInclusive<u64> = 60_000..=86_
 pub struct RecordRejections {
     /// The aggregated rejections, at most 256.
     #[n(0)]
-    pub refusals: Vec<RejectionRecord>,
+    pub rejections: Vec<RejectionRecord>,
 }
 
 /// Rejections of one kind from one source within one minute.

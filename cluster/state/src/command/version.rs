@@ -39,7 +39,7 @@
 //!    in `description`. Neither match has a `_` arm, so the compiler enforces this.
 //! 2. A new *form* of a variant (an optional field that is set, a new variant of a nested enum such as
 //!    [`crate::record::SinkKind`], or a value that triggers new behavior in `apply`) requires the new
-//!    version only in that form. Its arm inspects the command, as the arm for `RememberPeers` does. Older
+//!    version only in that form. Its arm inspects the command, as the arm for `RecordPeers` does. Older
 //!    builds skip unknown fields and would write the record without them, making the replicas diverge.
 //!    Therefore only such a command may write the new data (record fields, key spaces, audit actions).
 //! 3. A command that is proposed on a cluster with an older version is rejected with
@@ -98,7 +98,9 @@ impl Command {
             Command::ImportResource(c) => c.create.minimum_version().max(IMPORT_FROM),
             Command::ImportAudit(_) => IMPORT_FROM,
             Command::ChangeRule(_) => IDENTITY_FROM,
-            Command::RecordRefusals(c) if c.refusals.iter().any(|one| one.details.is_some()) => {
+            Command::RecordRejections(c)
+                if c.rejections.iter().any(|one| one.details.is_some()) =>
+            {
                 ORIGIN_FROM
             }
             Command::CreateOrganization(_)
@@ -106,7 +108,7 @@ impl Command {
             | Command::DeleteOrganization(_)
             | Command::DeleteFormation(_)
             | Command::DeleteSink(_)
-            | Command::RecordRefusals(_)
+            | Command::RecordRejections(_)
             | Command::IssueCertificate(_)
             | Command::RenewCertificate(_)
             | Command::RevokeCertificate(_)
@@ -137,7 +139,7 @@ impl Command {
             Command::CommitCursors(c) if c.advances.iter().any(|one| one.delivered.is_some()) => {
                 REPAIR_FROM
             }
-            Command::ReportSink(c) => match &c.news {
+            Command::ReportSink(c) => match &c.update {
                 SinkUpdate::Tried { attempts, .. }
                     if attempts
                         .iter()
@@ -181,10 +183,10 @@ impl Command {
                     FIRST_VERSION
                 }
             }
-            Command::SettleLetters(c) if c.report.has_response_headers() => IDENTITY_FROM,
-            Command::RedriveLetters(_)
-            | Command::DiscardLetters(_)
-            | Command::SettleLetters(_)
+            Command::SettleDeadLetters(c) if c.report.has_response_headers() => IDENTITY_FROM,
+            Command::RedriveDeadLetters(_)
+            | Command::DiscardDeadLetters(_)
+            | Command::SettleDeadLetters(_)
             | Command::SeekSink(_) => DELIVERY_FROM,
             Command::ChangeAccess(change)
                 if matches!(
@@ -242,13 +244,13 @@ impl Command {
                 let events = c.batches.iter().flat_map(|batch| &batch.events);
                 events.map(SequencedEvent::minimum_version).fold(minimum, u16::max)
             }
-            Command::RememberPeers(c) if c.peers.iter().any(|peer| peer.uncertified.is_some()) => {
+            Command::RecordPeers(c) if c.peers.iter().any(|peer| peer.uncertified.is_some()) => {
                 PEAT_NODE_FROM
             }
-            Command::RememberPeers(c) if c.peers.iter().any(|peer| peer.link.is_some()) => {
+            Command::RecordPeers(c) if c.peers.iter().any(|peer| peer.link.is_some()) => {
                 IDENTITY_FROM
             }
-            Command::RememberPeers(c) => {
+            Command::RecordPeers(c) => {
                 if c.peers.iter().any(Peer::has_details) {
                     5
                 } else {

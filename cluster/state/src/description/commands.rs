@@ -71,15 +71,15 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
             let approval = Always(GuardedAction::DeleteSink(c.sink_id.clone()));
             client(DestroysData, audit, Role(Operation::DeleteSink), approval)
         }
-        RedriveLetters(c) => {
-            let audit = As(Action::RedriveLetters).on(Target::sink(&c.org_id, &c.sink_id));
+        RedriveDeadLetters(c) => {
+            let audit = As(Action::RedriveDeadLetters).on(Target::sink(&c.org_id, &c.sink_id));
             client(FreesSpace, audit, Role(Operation::UpdateSink), Never)
         }
-        DiscardLetters(c) => {
+        DiscardDeadLetters(c) => {
             // The entry is the only remaining record of the discarded dead letters and the reason.
             let target = Target::sink(&c.org_id, &c.sink_id).noting(c.reason.trim());
             let approval = Always(GuardedAction::DiscardDeadLetters(c.sink_id.clone()));
-            let audit = As(Action::DiscardLetters).on(target);
+            let audit = As(Action::DiscardDeadLetters).on(target);
             client(DestroysData, audit, Role(Operation::UpdateSink), approval)
         }
         SeekSink(c) => {
@@ -173,8 +173,8 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
             let audit = As(Action::BeginRewrap).on(platform(&format!("key/{}", truncated(&c.key))));
             client(Grows, audit, Role(Operation::RotateKeys), Never)
         }
-        RecordRefusals(_) => {
-            client(Grows, As(Action::Refused).on(platform("refusals")), Credential, Never)
+        RecordRejections(_) => {
+            client(Grows, As(Action::Rejected).on(platform("refusals")), Credential, Never)
         }
         RecordAccesses(_) => client(Grows, Skipped.on(platform("")), Credential, Never),
         SignAudit(c) => {
@@ -230,10 +230,10 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
         CompactDocument(c) => leader(FreesSpace, c.fence),
         CommitCursors(c) => leader(Coordinates, c.fence),
         TrimJournal(c) => leader(FreesSpace, c.fence),
-        RememberPeers(c) => leader(Coordinates, c.fence),
+        RecordPeers(c) => leader(Coordinates, c.fence),
         RaiseVersion(c) => leader(Coordinates, c.fence),
         RecordMembership(c) => leader(Coordinates, c.fence),
-        SettleLetters(c) => leader(Coordinates, c.fence),
+        SettleDeadLetters(c) => leader(Coordinates, c.fence),
         ReportSink(c) => leader(Coordinates, c.fence),
         RewrapSecrets(c) => leader(Coordinates, c.fence),
         ReportForwarding(c) => leader(Coordinates, c.fence),

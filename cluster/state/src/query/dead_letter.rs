@@ -13,7 +13,7 @@ pub fn dead_letter(
     sink: &SinkId,
     sequence: u64,
 ) -> Result<Option<DeadLetter>, ReadError> {
-    record(reader, Space::Letter, &keys::dead_letter(org, sink, sequence))
+    record(reader, Space::DeadLetter, &keys::dead_letter(org, sink, sequence))
 }
 
 /// Returns at most `limit` dead letters of a sink, ordered by sequence, starting after `after`.
@@ -28,7 +28,7 @@ pub fn dead_letters(
     if let Some(last) = after {
         range = keys::after(range, &keys::dead_letter(org, sink, last));
     }
-    records(reader, Space::Letter, &range, limit)
+    records(reader, Space::DeadLetter, &range, limit)
 }
 
 /// Returns the event of a dead letter.
@@ -39,7 +39,7 @@ pub fn dead_letter_event(
     sequence: u64,
 ) -> Result<Option<JournaledEvent>, ReadError> {
     let row: Option<JournalRow> =
-        record(reader, Space::LetterEvent, &keys::dead_letter(org, sink, sequence))?;
+        record(reader, Space::DeadLetterEvent, &keys::dead_letter(org, sink, sequence))?;
     let event = row.and_then(|row| row.into_events(org, sequence).next());
     let Some((sequence, mut event)) = event else { return Ok(None) };
     event.bind_id(sequence, super::bound_ids_from(reader)?);

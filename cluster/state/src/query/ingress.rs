@@ -28,10 +28,15 @@ pub fn ingress_dead_letters(
     limit: usize,
 ) -> Result<Vec<IngressCommand>, ReadError> {
     let last = keys::ingress_command(org, after.copied().unwrap_or_default());
-    records(reader, Space::IngressLetter, &keys::after(keys::organization_range(org), &last), limit)
+    records(
+        reader,
+        Space::IngressDeadLetter,
+        &keys::after(keys::organization_range(org), &last),
+        limit,
+    )
 }
 
-/// Counts the rows of [`Space::IngressQueue`] or [`Space::IngressLetter`], for one organization or for all.
+/// Counts the rows of [`Space::IngressQueue`] or [`Space::IngressDeadLetter`], for one organization or for all.
 pub fn count_ingress_commands(
     reader: &dyn Reader,
     space: Space,

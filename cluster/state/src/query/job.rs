@@ -54,7 +54,7 @@ pub fn job_progress(reader: &dyn Reader, job: &Job) -> Result<JobProgress, ReadE
     }
     let left = dead_letters_of_job(reader, job)?;
     let refused: Vec<_> =
-        left.iter().filter(|letter| letter.state == DeadLetterState::Refused).collect();
+        left.iter().filter(|letter| letter.state == DeadLetterState::Rejected).collect();
     let state = match left.len() {
         0 => JobState::Done,
         left if left == refused.len() => JobState::Failed,

@@ -50,7 +50,8 @@ pub enum AuditAction {
     UpdateSettings,
     /// Requests were rejected before they became commands; aggregated per source and minute.
     #[n(12)]
-    Refused,
+    #[serde(rename = "refused")]
+    Rejected,
     /// The cluster's version was raised.
     #[n(13)]
     RaiseVersion,
@@ -134,7 +135,8 @@ pub enum AuditAction {
     ReadJournal,
     /// A dead letter's event was read.
     #[n(74)]
-    ReadLetter,
+    #[serde(rename = "read_letter")]
+    ReadDeadLetter,
     /// A test event was sent to a destination.
     #[n(75)]
     TestSink,
@@ -155,10 +157,12 @@ pub enum AuditAction {
     ReleaseCluster,
     /// Rejected events were scheduled for redelivery.
     #[n(35)]
-    RedriveLetters,
+    #[serde(rename = "redrive_letters")]
+    RedriveDeadLetters,
     /// Rejected events were discarded; the target ends with the reason.
     #[n(36)]
-    DiscardLetters,
+    #[serde(rename = "discard_letters")]
+    DiscardDeadLetters,
     /// A sink's cursor was moved; the target ends with the new position.
     #[n(37)]
     SeekSink,
@@ -174,7 +178,7 @@ pub enum AuditAction {
     /// The single-node gateway decided an enrollment. The entry has the original time.
     #[n(171)]
     ImportedEnrollment,
-    /// The full state was saved. Used only in searches: the entry is stored as [`Self::Refused`] with the result
+    /// The full state was saved. Used only in searches: the entry is stored as [`Self::Rejected`] with the result
     /// `done`, which every cluster version supports.
     #[n(82)]
     SaveSnapshot,
@@ -287,7 +291,7 @@ impl AuditEntry {
     /// Returns the action that the entry is displayed and found under.
     pub fn effective_action(&self) -> AuditAction {
         match self.action {
-            AuditAction::Refused if self.result == "done" => AuditAction::SaveSnapshot,
+            AuditAction::Rejected if self.result == "done" => AuditAction::SaveSnapshot,
             action => action,
         }
     }

@@ -86,7 +86,7 @@ impl ResponseHeader {
 pub enum DeadLetterState {
     /// The destination rejected the event, which stays until an operator redrives or discards it.
     #[n(0)]
-    Refused,
+    Rejected,
     /// The dead letter is delivered as soon as no earlier rejected event of its document blocks it.
     #[n(1)]
     Due,

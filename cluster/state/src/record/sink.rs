@@ -233,7 +233,7 @@ pub struct Cursor {
     pub round: Option<u64>,
     /// The ongoing delivery failure, as last reported by the leader. Since version 6.
     #[n(8)]
-    pub trouble: Option<DeliveryFailure>,
+    pub last_failure: Option<DeliveryFailure>,
     /// The lowest position that the sink has started from, and so where a full repair starts; `None` is 0.
     /// Since version 8.
     #[n(9)]

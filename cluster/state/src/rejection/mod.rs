@@ -91,10 +91,10 @@ impl StoredRejection {
     }
 }
 
-/// The result of a command before any text is rendered. The outcome is never [`Outcome::Refused`].
+/// The result of a command before any text is rendered. The outcome is never [`Outcome::Rejected`].
 pub(crate) type Verdict = Result<Outcome, StoredRejection>;
 
-/// Encodes a rejection under the variant number of [`Outcome::Refused`], so that every stored result can be
+/// Encodes a rejection under the variant number of [`Outcome::Rejected`], so that every stored result can be
 /// decoded as an [`Outcome`].
 #[derive(Encode, Decode)]
 enum StoredOutcome {
@@ -113,7 +113,7 @@ pub(crate) fn encode_verdict(verdict: &Verdict) -> Vec<u8> {
 /// Decodes a result that was stored under any cluster version.
 pub(crate) fn decode_verdict(bytes: &[u8]) -> Result<Verdict, DecodeError> {
     match codec::decode_exact(bytes)? {
-        Outcome::Refused(_) => {
+        Outcome::Rejected(_) => {
             let StoredOutcome::Rejected(rejection) = codec::decode_exact(bytes)?;
             Ok(Err(rejection))
         }

@@ -22,7 +22,7 @@ fn raise(cluster: &mut Cluster, version: u16) {
 
 fn rejection(cluster: &mut Cluster, command: Command) -> String {
     match cluster.send(command).outcome {
-        Outcome::Refused(rejection) => rejection.code,
+        Outcome::Rejected(rejection) => rejection.code,
         other => panic!("expected a rejection, got {other:?}"),
     }
 }

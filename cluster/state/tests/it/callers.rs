@@ -119,7 +119,7 @@ pub(crate) fn prepared() -> Cluster {
 /// Returns `done` or the rejection code.
 fn by(cluster: &mut Cluster, principal: &str, command: impl Into<Command>) -> String {
     match cluster.send_envelope(&Envelope::new(make::actor(principal), command.into())).outcome {
-        Outcome::Refused(rejection) => rejection.code,
+        Outcome::Rejected(rejection) => rejection.code,
         _ => "done".to_owned(),
     }
 }

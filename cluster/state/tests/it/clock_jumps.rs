@@ -29,7 +29,7 @@ fn jump(cluster: &mut Cluster) {
 fn enrolls(cluster: &mut Cluster, token: &str, number: u8) -> bool {
     let certificate = signed(&format!("n{number}"), number);
     match cluster.send(issue("acme", "alpha", certificate, by_token(token))).outcome {
-        Outcome::Refused(rejection) => assert_eq!(rejection.code, code::TOKEN_REFUSED),
+        Outcome::Rejected(rejection) => assert_eq!(rejection.code, code::TOKEN_REFUSED),
         _ => return true,
     }
     false

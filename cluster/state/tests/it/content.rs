@@ -135,10 +135,10 @@ fn erasure_takes_several_steps_in_a_long_journal_and_spares_later_writes() {
         cluster.done(append(&cluster, "other", vec![filler(&round.to_string())]));
         cluster.done(append(&cluster, "a", vec![make::change(&format!("SECRET {round}"), &[])]));
     }
-    let set_aside = vec![make::refused(1, 1, ""), make::refused(2, 1, "400: SECRET 0")];
+    let dead_lettered = vec![make::refused(1, 1, ""), make::refused(2, 1, "400: SECRET 0")];
     cluster.done(make::settle(
         cluster.fence(),
-        DeadLetterReport { set_aside, ..DeadLetterReport::default() },
+        DeadLetterReport { dead_lettered, ..DeadLetterReport::default() },
     ));
     cluster.done(request("a", DocumentAction::Erase));
     let pending = |cluster: &Cluster| {

@@ -49,7 +49,7 @@ fn send_bounded(cluster: &mut Cluster, command: Command) -> bool {
     let changed = before.symmetric_difference(&cluster.rows.keys().cloned().collect()).count();
     assert!(changed <= CHANGED_ROWS_MAX, "one entry added or removed {changed} rows");
     match outcome {
-        Outcome::Refused(rejection) => assert_eq!(rejection.code, DELETION_IN_PROGRESS),
+        Outcome::Rejected(rejection) => assert_eq!(rejection.code, DELETION_IN_PROGRESS),
         _ => return true,
     }
     false

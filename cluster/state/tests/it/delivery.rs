@@ -16,8 +16,8 @@ pub(crate) fn sink(cluster: &Cluster) -> Sink {
         .expect("the sink")
 }
 
-pub(crate) fn report(cluster: &mut Cluster, news: SinkUpdate) {
-    cluster.done(make::report(cluster.fence(), sink(cluster).revision, news));
+pub(crate) fn report(cluster: &mut Cluster, update: SinkUpdate) {
+    cluster.done(make::report(cluster.fence(), sink(cluster).revision, update));
 }
 
 pub(crate) fn advance(cluster: &mut Cluster, to: u64, round: Option<u64>) {
@@ -85,10 +85,10 @@ fn a_sink_that_was_paused_before_the_upgrade_gets_all_documents() {
 #[test]
 fn sink_suspended_at_its_dead_letter_limit_resumes_after_a_discard() {
     let mut cluster = journalled();
-    let set_aside = vec![make::refused(1, 1, "no")];
+    let dead_lettered = vec![make::refused(1, 1, "no")];
     cluster.done(make::settle(
         cluster.fence(),
-        DeadLetterReport { set_aside, ..DeadLetterReport::default() },
+        DeadLetterReport { dead_lettered, ..DeadLetterReport::default() },
     ));
     let halt = make::report(
         cluster.fence(),
@@ -108,7 +108,10 @@ fn only_the_last_attempts_are_kept() {
     for sequences in [0..70, 70..140] {
         report(
             &mut cluster,
-            SinkUpdate::Tried { attempts: sequences.map(make::attempt).collect(), trouble: None },
+            SinkUpdate::Tried {
+                attempts: sequences.map(make::attempt).collect(),
+                last_failure: None,
+            },
         );
     }
     let kept = query::sink_history(&cluster.rows, &org("acme"), &sink_id("S1")).unwrap().attempts;

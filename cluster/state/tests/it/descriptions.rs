@@ -68,7 +68,7 @@ fn held() -> Cluster {
 
 fn rejection(cluster: &Cluster, command: &Command) -> Option<String> {
     match cluster.clone().send(command.clone()).outcome {
-        Outcome::Refused(rejection) => Some(rejection.code),
+        Outcome::Rejected(rejection) => Some(rejection.code),
         _ => None,
     }
 }
@@ -107,7 +107,7 @@ fn a_stopped_organization_changes_only_in_ways_that_reach_the_target() {
         let outcome = after.send(command.clone()).outcome;
         if request.target.org == Some(&org("acme")) && !effect.is_accepted_while_moving() {
             let is_moving =
-                matches!(&outcome, Outcome::Refused(why) if why.code == code::ORGANIZATION_MOVING);
+                matches!(&outcome, Outcome::Rejected(why) if why.code == code::ORGANIZATION_MOVING);
             assert!(is_moving, "{command:?}: {outcome:?}");
         }
         let is_current = rejection(&after, &hand_over(&receipt)).is_none();

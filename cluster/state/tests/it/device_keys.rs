@@ -93,7 +93,7 @@ fn successor_inherits_the_same_whenever_the_leader_reports_the_removal() {
         let certificate = enroll::signed("unit-1", 1);
         let issued =
             cluster.send(enroll::issue("acme", "alpha", certificate, Entitlement::Operator));
-        assert!(!matches!(issued.outcome, Outcome::Refused(_)), "{issued:?}");
+        assert!(!matches!(issued.outcome, Outcome::Rejected(_)), "{issued:?}");
         cluster.done(report(&cluster, Some(PresenceState::Connected)).into());
         let interval = vec![PresenceChange::Interval(Some(60_000))];
         let steps = [
@@ -106,7 +106,7 @@ fn successor_inherits_the_same_whenever_the_leader_reports_the_removal() {
                 cluster.done(report(&cluster, None).into());
             }
             let applied = cluster.send(command);
-            assert!(!matches!(applied.outcome, Outcome::Refused(_)), "{applied:?}");
+            assert!(!matches!(applied.outcome, Outcome::Rejected(_)), "{applied:?}");
         }
         cluster.done(report(&cluster, None).into());
         let stored = query::device_presences(&cluster.rows, formation.0, formation.1).unwrap();

@@ -24,7 +24,7 @@ fn send(
 
 fn code(applied: &Applied) -> &str {
     match &applied.outcome {
-        Outcome::Refused(rejection) => &rejection.code,
+        Outcome::Rejected(rejection) => &rejection.code,
         _ => "done",
     }
 }
@@ -85,7 +85,7 @@ fn version_8_stores_the_message_and_no_text() {
     assert_eq!(create_acme(&mut cluster, "k").outcome, already_exists(CURRENT_TEXT));
     let stored = stored_outcome(&cluster, "k");
     let rejection = StoredRejection::from(Message::OrganizationExists { org: make::org("acme") });
-    // The prefix is the variant `Outcome::Refused` with one field.
+    // The prefix is the variant `Outcome::Rejected` with one field.
     assert_eq!(stored, [vec![0x82, 6, 0x81], codec::encode(&rejection)].concat());
     assert!(!stored.contains(&b' '), "{stored:?}");
     assert_eq!(codec::decode_exact::<Outcome>(&stored).unwrap(), already_exists(""));

@@ -52,8 +52,8 @@ fn images_stay_with_their_event_in_the_journal_and_in_a_dead_letter() {
     assert_eq!(read(usize::MAX), expected);
     assert_eq!(read(1500), expected[..2], "images count toward the size of a read");
 
-    let set_aside = vec![make::refused(3, 1, "no")];
-    let letters = DeadLetterReport { set_aside, ..DeadLetterReport::default() };
+    let dead_lettered = vec![make::refused(3, 1, "no")];
+    let letters = DeadLetterReport { dead_lettered, ..DeadLetterReport::default() };
     cluster.done(make::settle(cluster.fence(), letters));
     advance(&mut cluster, 3, None);
     cluster.done(make::trim(cluster.fence(), "acme", 3));

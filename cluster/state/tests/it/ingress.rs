@@ -32,7 +32,7 @@ fn attempt(cluster: &mut Cluster, id: u64) -> bool {
     let command = make::update_formation("acme", "alpha", None);
     let envelope = Envelope::new(make::actor(INGRESS_PRINCIPAL), command);
     let applied = cluster.send_envelope(&envelope.with_idempotency(Some(idempotency)));
-    !matches!(applied.outcome, Outcome::Refused(_))
+    !matches!(applied.outcome, Outcome::Rejected(_))
 }
 
 #[test]

@@ -125,7 +125,7 @@ fn missing_ancestor_rejects_the_whole_command() {
             make::batch("alpha", "b", vec![make::change("b2", &["b1"])]),
         ],
     );
-    let Outcome::Refused(rejection) = outcome else { panic!("{outcome:?}") };
+    let Outcome::Rejected(rejection) = outcome else { panic!("{outcome:?}") };
     assert_eq!(rejection.code, "missing_ancestor");
     assert_eq!(cluster.rows, before);
 }
@@ -138,7 +138,7 @@ fn change_cannot_depend_on_itself_or_on_another_document() {
     {
         let outcome = append(&mut cluster, vec![make::batch("alpha", document, vec![event])]);
         assert!(
-            matches!(outcome, Outcome::Refused(rejection) if rejection.code == "missing_ancestor")
+            matches!(outcome, Outcome::Rejected(rejection) if rejection.code == "missing_ancestor")
         );
     }
 }
@@ -155,7 +155,7 @@ fn full_journal_rejects_new_events_and_accepts_duplicates() {
     let before = cluster.rows.clone();
     let outcome =
         append(&mut cluster, vec![make::batch("alpha", "a", vec![make::change("a2", &["a1"])])]);
-    assert!(matches!(outcome, Outcome::Refused(rejection) if rejection.code == "journal_full"));
+    assert!(matches!(outcome, Outcome::Rejected(rejection) if rejection.code == "journal_full"));
     assert_eq!(cluster.rows, before);
     assert_eq!(append(&mut cluster, first()), Outcome::Appended { first: 0, last: 0, known: 1 });
 }
@@ -169,7 +169,7 @@ fn document_quota_of_version_8_counts_deleted_documents_and_exempts_known_ones()
     let outcome =
         append(&mut cluster, vec![make::batch("alpha", "b", vec![make::change("b", &[])])]);
     assert!(
-        matches!(outcome, Outcome::Refused(rejection) if rejection.code == "document_quota_exceeded")
+        matches!(outcome, Outcome::Rejected(rejection) if rejection.code == "document_quota_exceeded")
     );
     // A batch without events doesn't create a document.
     let outcome = append(&mut cluster, vec![make::batch("alpha", "c", vec![])]);
@@ -221,7 +221,7 @@ fn staged_event_is_journaled_like_an_inline_one_and_its_parts_are_deleted() {
         assert_eq!(cluster.rows.of(space), inline.rows.of(space));
     }
     let outcome = append(&mut cluster, staged(parts_ref));
-    assert!(matches!(outcome, Outcome::Refused(rejection) if rejection.code == "missing_part"));
+    assert!(matches!(outcome, Outcome::Rejected(rejection) if rejection.code == "missing_part"));
 }
 
 #[test]
@@ -237,7 +237,7 @@ fn invalid_staged_bytes_are_rejected() {
         stage(&mut cluster, b"no event", 3);
         let outcome = append(&mut cluster, staged(parts_ref));
         assert!(
-            matches!(&outcome, Outcome::Refused(rejection) if rejection.code == "invalid_staged_bytes"),
+            matches!(&outcome, Outcome::Rejected(rejection) if rejection.code == "invalid_staged_bytes"),
             "{outcome:?}"
         );
     }
@@ -251,7 +251,7 @@ fn staged_event_newer_than_the_cluster_is_rejected() {
     let parts_ref = stage(&mut cluster, &event, 10);
     let outcome = append(&mut cluster, staged(parts_ref));
     // The rejection is the same as from a build that doesn't support this kind of event.
-    let Outcome::Refused(rejection) = outcome else { panic!("{outcome:?}") };
+    let Outcome::Rejected(rejection) = outcome else { panic!("{outcome:?}") };
     assert_eq!(rejection.code, "invalid_staged_bytes");
     assert!(rejection.detail.contains("needs cluster version 5"), "{}", rejection.detail);
     assert!(cluster.rows.of(Space::ChangePart).is_empty());
@@ -269,9 +269,9 @@ fn rejected_command_deletes_its_staged_parts() {
     let others = stage(&mut cluster, b"of another", 3);
     let kept = cluster.rows.clone();
     let junk = stage(&mut cluster, b"no event", 3);
-    assert!(matches!(append(&mut cluster, staged(junk)), Outcome::Refused(_)));
+    assert!(matches!(append(&mut cluster, staged(junk)), Outcome::Rejected(_)));
     assert_eq!(cluster.rows, kept);
-    assert!(matches!(append(&mut cluster, staged(others)), Outcome::Refused(_)));
+    assert!(matches!(append(&mut cluster, staged(others)), Outcome::Rejected(_)));
     assert!(cluster.rows.of(Space::ChangePart).is_empty());
 }
 
@@ -286,7 +286,7 @@ fn staged_parts_are_kept_until_a_full_journal_has_space() {
     cluster.done(max_journal_bytes(1));
     let parts_ref = stage(&mut cluster, &codec::encode(&make::change("large", &["a1"])), 10);
     let outcome = append(&mut cluster, staged(parts_ref.clone()));
-    assert!(matches!(outcome, Outcome::Refused(rejection) if rejection.code == "journal_full"));
+    assert!(matches!(outcome, Outcome::Rejected(rejection) if rejection.code == "journal_full"));
     cluster.done(max_journal_bytes(1 << 20));
     let outcome = append(&mut cluster, staged(parts_ref));
     assert_eq!(outcome, Outcome::Appended { first: 2, last: 2, known: 0 });
@@ -298,7 +298,7 @@ fn staged_bytes_over_the_limit_are_rejected() {
     let bytes = vec![7; STAGED_BYTES_MAX + 1];
     let parts_ref = stage(&mut cluster, &bytes, PART_BYTES_MAX);
     let outcome = append(&mut cluster, staged(parts_ref));
-    let Outcome::Refused(rejection) = outcome else { panic!("{outcome:?}") };
+    let Outcome::Rejected(rejection) = outcome else { panic!("{outcome:?}") };
     assert_eq!(rejection.code, "invalid_staged_bytes");
     assert!(rejection.detail.contains("more than"), "{}", rejection.detail);
 }

@@ -320,7 +320,7 @@ fn every_code_is_returned_and_a_rejection_writes_only_its_audit_entry() {
         let mut cluster = cluster.clone();
         let before = cluster.rows.clone();
         let applied = cluster.send(command.clone());
-        let Outcome::Refused(rejection) = &applied.outcome else {
+        let Outcome::Rejected(rejection) = &applied.outcome else {
             panic!("{command:?} was not rejected with {code}")
         };
         assert_eq!((rejection.code.as_str(), rejection.kind), (code, kind), "{rejection:?}");
@@ -341,7 +341,7 @@ fn requests_are_rejected_before_the_cluster_is_initialized() {
     let mut cluster = Cluster::empty();
     let envelope = Envelope::new(make::actor("admin"), make::create_organization("acme"));
     let applied = cluster.send_envelope(&envelope);
-    let Outcome::Refused(rejection) = applied.outcome else { panic!("{applied:?}") };
+    let Outcome::Rejected(rejection) = applied.outcome else { panic!("{applied:?}") };
     assert_eq!((rejection.code.as_str(), rejection.kind), (code::NOT_INITIALIZED, Unavailable));
     assert!(cluster.rows.of(Space::Organization).is_empty());
 

@@ -112,7 +112,7 @@ proptest! {
         // The leader may still tidy up, which adds nothing that the target lacks.
         apply_all(&mut source, &after);
         // After a revocation, the source hands over only to a target that has a newer snapshot.
-        let is_outdated = matches!(source.clone().send(hand_over(&receipt)).outcome, Outcome::Refused(_));
+        let is_outdated = matches!(source.clone().send(hand_over(&receipt)).outcome, Outcome::Rejected(_));
         let target = if is_outdated { arrive(&source, [9; 16]) } else { target };
         let settled = [
             Space::Organization, Space::Formation, Space::Audit, Space::AuditHead, Space::Revocation, Space::SinkCredentials,

@@ -172,7 +172,7 @@ fn nothing_about_images_or_repairs_is_written_before_version_8() {
     let redaction = || Some(Redaction::default());
     let created = |id| make::new_sink("acme", id);
     let updated = || make::sink_change("acme", "S1");
-    let reported = |news| make::report(cluster.fence(), sink(&cluster).revision, news);
+    let reported = |update| make::report(cluster.fence(), sink(&cluster).revision, update);
     let event = NewEvent { images: Some(Images::default()), ..make::change("late", &[]) };
     let commands = [
         reported(SinkUpdate::LacksImages(1)),

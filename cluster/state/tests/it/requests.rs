@@ -31,7 +31,7 @@ fn every_request_has_one_entry_in_the_chain_of_its_organization() {
 
     let done = |action| (action, "done".to_owned(), 1);
     let refused = |action, code: &str| (action, code.to_owned(), 1);
-    let counted = (Action::Refused, "unauthenticated".to_owned(), 5);
+    let counted = (Action::Rejected, "unauthenticated".to_owned(), 5);
     assert_eq!(
         results(&cluster, Some("acme")),
         vec![

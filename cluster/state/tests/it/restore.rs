@@ -83,7 +83,7 @@ impl Restored {
 
     fn done(&mut self, command: Command) -> Applied {
         let applied = self.send(&Envelope::new(make::actor("admin"), command));
-        assert!(!matches!(applied.outcome, Outcome::Refused(_)), "{applied:?}");
+        assert!(!matches!(applied.outcome, Outcome::Rejected(_)), "{applied:?}");
         applied
     }
 
@@ -354,7 +354,7 @@ fn every_backup_is_held_until_its_recovery_log_is_replayed_or_waived() {
                 let mut new = restore(&old.rows, facts(12));
                 let outcome = new.send(&Envelope::new(make::actor("admin"), release())).outcome;
                 assert!(
-                    matches!(&outcome, Outcome::Refused(why) if why.code == "release_blocked"),
+                    matches!(&outcome, Outcome::Rejected(why) if why.code == "release_blocked"),
                     "{outcome:?}"
                 );
                 let survivor = restore(&new.rows, Facts { backup: None, ..facts(new.index) });

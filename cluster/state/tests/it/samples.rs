@@ -27,7 +27,7 @@ pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
     let app_id = app("alpha");
     let document = doc("notes:1");
     let expected_revision = Some(3);
-    let refusals = vec![RejectionRecord {
+    let rejections = vec![RejectionRecord {
         org_id: Some(org("acme")),
         actor: make::actor("nobody"),
         target: "GET /orgs".into(),
@@ -145,14 +145,14 @@ pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
         ("ReopenEnrollment", crate::support::enroll::reopen("acme", "alpha", 1)),
         ("SeekSink", make::seek(SeekTarget::Start(SinkStart::Earliest))),
         ("ReportSink", make::report(fence, 5, SinkUpdate::CatchesUp(300))),
-        ("RedriveLetters", make::redrive(choice())),
-        ("DiscardLetters", make::discard(choice(), "the unit is gone")),
+        ("RedriveDeadLetters", make::redrive(choice())),
+        ("DiscardDeadLetters", make::discard(choice(), "the unit is gone")),
         (
-            "SettleLetters",
+            "SettleDeadLetters",
             make::settle(
                 fence,
                 DeadLetterReport {
-                    set_aside: vec![make::refused(300, 1, "400: no such unit")],
+                    dead_lettered: vec![make::refused(300, 1, "400: no such unit")],
                     delivered: vec![4, 500],
                     refused: vec![make::refused(7, 2, "")],
                 },
@@ -189,7 +189,7 @@ pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
                 ..UpdateSettings::default()
             }),
         ),
-        ("RecordRefusals", Command::RecordRefusals(RecordRejections { refusals })),
+        ("RecordRejections", Command::RecordRejections(RecordRejections { rejections })),
         (
             "InitializeCluster",
             Command::InitializeCluster(InitializeCluster {
@@ -257,9 +257,9 @@ pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
         ("CommitCursors", make::commit(fence, vec![make::advance("acme", "S1", 0, &[(2, 3)])])),
         ("TrimJournal", make::trim(fence, "acme", 0)),
         ("RaiseVersion", Command::RaiseVersion(RaiseVersion { fence, version: FIRST_VERSION })),
-        ("RememberPeers", make::remember(fence, "acme", "alpha", vec![make::peer(1, 5)])),
+        ("RecordPeers", make::remember(fence, "acme", "alpha", vec![make::peer(1, 5)])),
         (
-            "RememberPeers-dialect",
+            "RecordPeers-dialect",
             make::remember(
                 fence,
                 "acme",

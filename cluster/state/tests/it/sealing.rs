@@ -93,7 +93,7 @@ fn rewrap_finishes_only_after_an_empty_pass_that_started_after_all_late_writes()
     let last = entries.iter().max_by_key(|entry| entry.number).unwrap();
     assert_eq!(last.action, AuditAction::FinishRewrap);
     assert_eq!(last.target, format!("key/{KEY}"));
-    let Outcome::Refused(rejection) = cluster.send(empty(&cluster)).outcome else { panic!() };
+    let Outcome::Rejected(rejection) = cluster.send(empty(&cluster)).outcome else { panic!() };
     assert_eq!(rejection.code, code::STALE_REWRAP);
 }
 
@@ -107,7 +107,7 @@ fn step_of_a_superseded_rewrap_is_rejected() {
         rows: vec![make::rewrapped("acme", "alpha", &genesis(&cluster), b"old key")],
         ..make::rewrap_step(cluster.fence(), first.index)
     };
-    let Outcome::Refused(rejection) = cluster.send(Command::RewrapSecrets(late)).outcome else {
+    let Outcome::Rejected(rejection) = cluster.send(Command::RewrapSecrets(late)).outcome else {
         panic!()
     };
     assert_eq!(rejection.code, code::STALE_REWRAP);
@@ -125,7 +125,7 @@ fn only_encrypted_secrets_can_be_replaced() {
         RewrapSecrets { rows: vec![row], ..make::rewrap_step(cluster.fence(), rewrap.index) };
     assert!(matches!(
         cluster.send(Command::RewrapSecrets(step)).outcome,
-        Outcome::Refused(rejection) if rejection.code == code::INVALID_SETTINGS
+        Outcome::Rejected(rejection) if rejection.code == code::INVALID_SETTINGS
     ));
 }
 

@@ -34,8 +34,8 @@ const FIRST_RELEASE: &[&str] = &[
     "IssueCertificate",
     "RaiseVersion",
     "RecordMembership",
-    "RecordRefusals",
-    "RememberPeers",
+    "RecordRejections",
+    "RecordPeers",
     "RenewCertificate",
     "ReportKeys",
     "RequestEnrollment",
@@ -98,12 +98,12 @@ fn command_forms_unknown_to_the_first_release_need_a_newer_version() {
         ("ReopenEnrollment", 7),
         ("SeekSink", 6),
         ("ReportSink", 6),
-        ("RedriveLetters", 6),
-        ("DiscardLetters", 6),
-        ("SettleLetters", 6),
+        ("RedriveDeadLetters", 6),
+        ("DiscardDeadLetters", 6),
+        ("SettleDeadLetters", 6),
         ("UpdateSettings-release", 6),
         ("AppendChanges-extension", 5),
-        ("RememberPeers-dialect", 5),
+        ("RecordPeers-dialect", 5),
         ("ChangeRule", 7),
     ];
     assert_eq!(newer, expected);
@@ -120,7 +120,7 @@ fn invalid_envelope_bytes_have_no_version() {
 fn command_newer_than_the_cluster_is_rejected_until_the_version_is_raised() {
     let mut cluster = Cluster::with_acme_at(FIRST_VERSION);
     let before = cluster.rows.clone();
-    let Outcome::Refused(rejection) = cluster.send(remember(&cluster)).outcome else {
+    let Outcome::Rejected(rejection) = cluster.send(remember(&cluster)).outcome else {
         panic!("the command was not rejected")
     };
     assert_eq!(

@@ -246,7 +246,7 @@ impl Cluster {
 /// Returns the error code of a rejected membership request.
 pub(crate) fn rejection_code(done: Result<MembershipChanged, MembershipError>) -> String {
     match done {
-        Err(MembershipError::Refused(rejection)) => rejection.code,
+        Err(MembershipError::Rejected(rejection)) => rejection.code,
         other => panic!("not rejected: {other:?}"),
     }
 }

@@ -30,7 +30,7 @@ impl SinkState {
             Some(HaltCause::Gone | HaltCause::Failing) => Self::Off,
             Some(HaltCause::Paused) => Self::Paused,
             None if !sink.enabled => Self::Paused,
-            None if cursor.trouble.is_some() => Self::Waiting,
+            None if cursor.last_failure.is_some() => Self::Waiting,
             None if cursor.letters.is_some() => Self::Refusing,
             None => Self::Running,
         }

@@ -161,7 +161,7 @@ impl From<Certificate> for CertificateView {
                 AdmissionBasis::Request => "request".to_owned(),
                 AdmissionBasis::Operator => "operator".to_owned(),
                 AdmissionBasis::Adopted => "adopted".to_owned(),
-                AdmissionBasis::Provider(voucher) => format!("provider/{}", voucher.idp_id),
+                AdmissionBasis::Provider(attestation) => format!("provider/{}", attestation.idp_id),
                 AdmissionBasis::Delegate(issuer) => format!("delegate/{issuer}"),
             },
             issued_by: certificate.issued_by,
@@ -300,8 +300,9 @@ pub struct VoucherView {
 impl VoucherView {
     /// Returns the identity, if an identity provider attested the device.
     pub fn from_grounds(grounds: &AdmissionBasis) -> Option<Self> {
-        let AdmissionBasis::Provider(voucher) = grounds else { return None };
-        let Attestation { idp_id, name, method, proof_hash, rule_id } = Attestation::clone(voucher);
+        let AdmissionBasis::Provider(attestation) = grounds else { return None };
+        let Attestation { idp_id, name, method, proof_hash, rule_id } =
+            Attestation::clone(attestation);
         Some(Self { name, method, idp_id, rule_id, proof_hash: proof_hash.to_string() })
     }
 }

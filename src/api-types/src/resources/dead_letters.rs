@@ -49,7 +49,7 @@ impl From<DeadLetter> for LetterView {
             app_id: letter.app_id.as_str().to_owned(),
             document_id: letter.document.as_str().to_owned(),
             state: match letter.state {
-                DeadLetterState::Refused => StateView::Refused,
+                DeadLetterState::Rejected => StateView::Refused,
                 DeadLetterState::Due => StateView::Due,
             },
             attempts: letter.attempts,

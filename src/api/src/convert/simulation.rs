@@ -7,9 +7,9 @@ use super::rules::rule_view;
 
 /// Describes the result of a simulation, rule by rule.
 pub(crate) fn simulation_view(simulation: Simulation) -> SimulationView {
-    let Simulation { refusal, name, idp_id, claims, deciding, verdicts } = simulation;
+    let Simulation { rejection, name, idp_id, claims, deciding, verdicts } = simulation;
     let admitted = deciding.as_ref().is_some_and(|rule| rule.stored.terms.allows.is_some());
-    let reason = refusal.unwrap_or_else(|| match &deciding {
+    let reason = rejection.unwrap_or_else(|| match &deciding {
         Some(rule) if admitted => format!("admitted, because {}", rule.condition),
         Some(rule) => format!("denied, because {}", rule.condition),
         None => "denied, because no rule matches".to_owned(),

@@ -71,7 +71,7 @@ pub(crate) fn applicant(
         node_id: form.node_id,
         tier: None,
         token: None,
-        vouching: ProviderCredentials {
+        provider_credentials: ProviderCredentials {
             idp_id: non_empty(&form.idp_id),
             shown: Some(evidence),
             incidental: None,

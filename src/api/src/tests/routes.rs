@@ -162,7 +162,7 @@ async fn a_snapshot_is_streamed_with_its_index_and_a_failure_aborts_it() {
         (&"done".into(), &"admin".into())
     );
 
-    gateway.cluster.loses_answers.store(true, Ordering::Relaxed);
+    gateway.cluster.loses_responses.store(true, Ordering::Relaxed);
     let request = Request::get(path).header("authorization", format!("Bearer {TOKEN}"));
     let response = gateway.router.clone().oneshot(request.body(Body::empty()).unwrap()).await;
     let body = axum::body::to_bytes(response.unwrap().into_body(), 16 << 20).await;
@@ -214,7 +214,7 @@ async fn without_a_leader_writes_and_linearizable_reads_fail_and_stale_reads_suc
     gateway.get("/readyz").await.problem(503, "not_ready");
     assert_eq!(gateway.get("/health").await.json()["status"], "degraded");
     gateway.cluster.has_no_leader.store(false, Ordering::Relaxed);
-    gateway.cluster.loses_answers.store(true, Ordering::Relaxed);
+    gateway.cluster.loses_responses.store(true, Ordering::Relaxed);
     let problem = gateway.delete("/orgs/acme").await.problem(504, "unknown_outcome");
     assert!(problem["detail"].as_str().unwrap().contains("Idempotency-Key"));
 }

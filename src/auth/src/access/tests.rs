@@ -119,7 +119,7 @@ fn change(random: &mut Rng, state: &dyn Reader, step: u32) -> Option<(ChangeLife
 
 fn directory() -> Memory {
     let memory = Memory::start();
-    let done = |command: Command| assert!(!matches!(memory.lead(command), Outcome::Refused(_)));
+    let done = |command: Command| assert!(!matches!(memory.lead(command), Outcome::Rejected(_)));
     let settings = "{}".to_owned();
     let put = PutProvider {
         ends_sessions: false,

@@ -218,8 +218,10 @@ impl RejectionLog {
     ///
     /// # Errors
     /// The errors common to all writes.
-    pub async fn write(&self, batch: &str, refusals: Vec<RejectionRecord>) -> Result<(), Error> {
-        self.store.propose_once(batch, Command::RecordRefusals(RecordRejections { refusals })).await
+    pub async fn write(&self, batch: &str, rejections: Vec<RejectionRecord>) -> Result<(), Error> {
+        self.store
+            .propose_once(batch, Command::RecordRejections(RecordRejections { rejections }))
+            .await
     }
 
     /// Flushes rejections to the audit log once a minute, and once more when the node drains.
@@ -242,12 +244,12 @@ impl RejectionLog {
         if batches.is_empty() {
             let batch = |records: &[RejectionRecord]| Batch {
                 name: ulid::Ulid::generate().to_string(),
-                refusals: records.to_vec(),
+                rejections: records.to_vec(),
             };
             batches.extend(self.take().await.chunks(REJECTIONS_PER_COMMAND_MAX).map(batch));
         }
-        while let Some(Batch { name, refusals }) = batches.last() {
-            match self.write(name, refusals.clone()).await {
+        while let Some(Batch { name, rejections }) = batches.last() {
+            match self.write(name, rejections.clone()).await {
                 Ok(()) => {}
                 Err(error)
                     if matches!(
@@ -300,7 +302,7 @@ impl RejectionLog {
 /// A pending batch of rejections. Its name makes the write idempotent.
 struct Batch {
     name: String,
-    refusals: Vec<RejectionRecord>,
+    rejections: Vec<RejectionRecord>,
 }
 
 #[cfg(test)]
@@ -312,13 +314,13 @@ mod tests {
     use super::*;
     use crate::memory::Memory;
 
-    fn count(refusals: &RejectionCounts, source: &str) {
+    fn count(rejections: &RejectionCounts, source: &str) {
         let target = "GET /orgs".to_owned();
-        refusals.count(source, &Caller::Anonymous, target, "unauthenticated".to_owned());
+        rejections.count(source, &Caller::Anonymous, target, "unauthenticated".to_owned());
     }
 
-    fn records(refusals: &RejectionCounts) -> Vec<RejectionRecord> {
-        refusals.take().into_iter().map(|(key, counter)| key.record(None, counter)).collect()
+    fn records(rejections: &RejectionCounts) -> Vec<RejectionRecord> {
+        rejections.take().into_iter().map(|(key, counter)| key.record(None, counter)).collect()
     }
 
     #[tokio::test]
@@ -328,7 +330,8 @@ mod tests {
         let audited = async || -> Vec<(String, u32)> {
             let snapshot = log.store.read_local().await.unwrap();
             let entries = query::audit_entries(snapshot.reader(), None, None, 100).unwrap();
-            let rejected = entries.into_iter().filter(|entry| entry.action == AuditAction::Refused);
+            let rejected =
+                entries.into_iter().filter(|entry| entry.action == AuditAction::Rejected);
             rejected.map(|entry| (entry.actor.source, entry.count)).collect()
         };
         count(log.counts(), "10.0.0.1");
@@ -347,26 +350,26 @@ mod tests {
 
     #[test]
     fn rejections_are_counted_per_source() {
-        let refusals = RejectionCounts::default();
+        let rejections = RejectionCounts::default();
         for source in ["10.0.0.1", "10.0.0.2", "10.0.0.1"] {
-            count(&refusals, source);
+            count(&rejections, source);
         }
-        let taken = records(&refusals);
+        let taken = records(&rejections);
         let counts: Vec<_> =
             taken.iter().map(|record| (record.actor.source.as_str(), record.count)).collect();
         assert_eq!(counts, [("10.0.0.1", 2), ("10.0.0.2", 1)]);
-        assert!(refusals.take().is_empty());
+        assert!(rejections.take().is_empty());
     }
 
     #[test]
     fn one_source_with_many_distinct_rejections_does_not_crowd_out_others() {
-        let refusals = RejectionCounts::default();
+        let rejections = RejectionCounts::default();
         for number in 0..1000 {
             let target = format!("GET /{number}");
-            refusals.count("10.0.0.1", &Caller::Anonymous, target, "forbidden".to_owned());
+            rejections.count("10.0.0.1", &Caller::Anonymous, target, "forbidden".to_owned());
         }
-        count(&refusals, "10.0.0.2");
-        let taken = records(&refusals);
+        count(&rejections, "10.0.0.2");
+        let taken = records(&rejections);
         assert_eq!(taken.len(), COUNTERS_PER_SOURCE_MAX + 1);
         assert_eq!(taken.iter().map(|record| record.count).sum::<u32>(), 1001);
         assert!(taken.iter().any(|record| record.actor.source == "10.0.0.2"));
@@ -374,11 +377,11 @@ mod tests {
 
     #[test]
     fn a_flood_from_many_sources_stays_within_one_command() {
-        let refusals = RejectionCounts::default();
+        let rejections = RejectionCounts::default();
         for source in 0..1000 {
-            count(&refusals, &source.to_string());
+            count(&rejections, &source.to_string());
         }
-        let taken = records(&refusals);
+        let taken = records(&rejections);
         assert_eq!(taken.len(), REJECTIONS_PER_COMMAND_MAX);
         assert_eq!(taken.iter().map(|record| record.count).sum::<u32>(), 1000);
         assert!(taken.iter().any(|record| record.actor.source == OTHER));

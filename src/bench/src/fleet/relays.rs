@@ -122,7 +122,7 @@ async fn start_ring(
     {
         let mut config = NodeConfig::new(name, credentials.mesh_name(), secret.clone());
         config.bind = *socket;
-        config.habits = PeerProfile::PeatMesh(profile);
+        config.peer_profile = PeerProfile::PeatMesh(profile);
         config.peers.extend(relays.then(|| PeerAddress {
             id: endpoint_id(&secret[..], next),
             sockets: vec![*next_socket],

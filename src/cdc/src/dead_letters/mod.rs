@@ -142,13 +142,13 @@ impl DeadLetters {
         attempts: u32,
         failure: Option<&Failure>,
     ) {
-        let state = if attempts > 0 { DeadLetterState::Refused } else { DeadLetterState::Due };
+        let state = if attempts > 0 { DeadLetterState::Rejected } else { DeadLetterState::Due };
         let sequence = delivery.sequence;
         let bytes = delivery.body.len() as u64;
         let stage = Stage::Pending(state);
         let now = self.clock.now();
         let rejection = report_entry(sequence, attempts, failure);
-        self.report.set_aside.push(rejection.clone());
+        self.report.dead_lettered.push(rejection.clone());
         // A backfill's snapshot has the sequence of its document's latest event. The report only acknowledges it.
         if self.contains(sequence) {
             return;
@@ -165,14 +165,14 @@ impl DeadLetters {
                 is_urgent: false,
             },
         );
-        self.unjournaled.extend(delivery.unjournalled.clone().map(|event| (sequence, event)));
+        self.unjournaled.extend(delivery.unjournaled.clone().map(|event| (sequence, event)));
     }
 
     /// Marks the rejected dead letters as ready whose automatic retry is due.
     pub(crate) fn retry_due(&mut self) {
         let now = self.clock.now();
         for (sequence, entry) in &self.entries {
-            let may_retry = entry.stage == Stage::Stored(DeadLetterState::Refused)
+            let may_retry = entry.stage == Stage::Stored(DeadLetterState::Rejected)
                 && (self.order == DeliveryOrder::Relaxed
                     || self.next_of(&entry.document) == Some(*sequence));
             if !may_retry {
@@ -217,7 +217,7 @@ impl DeadLetters {
                     && self.documents.get(&entry.document).and_then(BTreeSet::first)
                         != Some(sequence);
                 let is_automatic =
-                    would_overtake || entry.stage == Stage::Stored(DeadLetterState::Refused);
+                    would_overtake || entry.stage == Stage::Stored(DeadLetterState::Rejected);
                 entry.stage = Stage::InFlight { is_automatic };
             }
         }
@@ -266,7 +266,7 @@ impl DeadLetters {
         let Some(entry) = self.entries.get_mut(&sequence) else { return };
         let document = entry.document.clone();
         let is_overtaken = entry.is_overtaken();
-        entry.stage = Stage::Stored(DeadLetterState::Refused);
+        entry.stage = Stage::Stored(DeadLetterState::Rejected);
         entry.rejected_at = self.clock.now();
         entry.rejection = report_entry(sequence, attempts, Some(failure));
         if is_overtaken {
@@ -287,10 +287,10 @@ impl DeadLetters {
         let mut report = DeadLetterReport {
             delivered: first(&mut self.report.delivered),
             refused: first(&mut self.report.refused),
-            set_aside: Vec::new(),
+            dead_lettered: Vec::new(),
         };
         if report == DeadLetterReport::default() {
-            report.set_aside = first(&mut self.report.set_aside);
+            report.dead_lettered = first(&mut self.report.dead_lettered);
         }
         (report != DeadLetterReport::default()).then_some(report)
     }
@@ -298,7 +298,7 @@ impl DeadLetters {
     /// Returns the events in a report that the cluster can't copy from the journal.
     pub(crate) fn unjournaled(&self, report: &DeadLetterReport) -> UnjournaledEvents {
         let copies = report
-            .set_aside
+            .dead_lettered
             .iter()
             .filter_map(|event| self.unjournaled.get_key_value(&event.sequence));
         copies.map(|(sequence, event)| (*sequence, event.clone())).collect()
@@ -313,7 +313,7 @@ impl DeadLetters {
 
     /// Records that the cluster has committed a report.
     pub(crate) fn record_committed(&mut self, report: &DeadLetterReport) {
-        for RejectedEvent { sequence, .. } in &report.set_aside {
+        for RejectedEvent { sequence, .. } in &report.dead_lettered {
             self.unjournaled.remove(sequence);
             let Some(entry) = self.entries.get_mut(sequence) else { continue };
             if let Stage::Pending(state) = entry.stage {
@@ -326,7 +326,7 @@ impl DeadLetters {
 
     /// Requeues a report that failed to commit, ahead of any newer results.
     pub(crate) fn requeue(&mut self, mut report: DeadLetterReport) {
-        report.set_aside.append(&mut self.report.set_aside);
+        report.dead_lettered.append(&mut self.report.dead_lettered);
         report.delivered.append(&mut self.report.delivered);
         report.refused.append(&mut self.report.refused);
         self.report = report;
@@ -343,7 +343,7 @@ impl DeadLetters {
         for stored in stored.into_iter().filter(|entry| !delivered.contains(&entry.sequence)) {
             let sequence = stored.sequence;
             let state =
-                if rejected.contains(&sequence) { DeadLetterState::Refused } else { stored.state };
+                if rejected.contains(&sequence) { DeadLetterState::Rejected } else { stored.state };
             let mut entry = before.remove(&sequence).unwrap_or_else(|| DeadLetterEntry {
                 document: (stored.app_id, stored.document),
                 bytes: stored.bytes,

@@ -111,7 +111,7 @@ impl DeadLetters {
         for earlier in std::mem::replace(all, rest) {
             let Some(entry) = self.entries.get_mut(&earlier) else { continue };
             entry.mark_overtaken();
-            entry.stage = Stage::Stored(DeadLetterState::Refused);
+            entry.stage = Stage::Stored(DeadLetterState::Rejected);
             self.ready.remove(&earlier);
             self.report.refused.push(RejectedEvent { attempts: 0, ..entry.rejection.clone() });
         }

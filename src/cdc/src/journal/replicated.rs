@@ -105,10 +105,10 @@ impl ReplicatedJournal {
     async fn propose(&self, command: Command) -> Result<(), WorkError> {
         match self.work.propose(command).await {
             Ok(committed) => match committed.outcome {
-                Outcome::Refused(rejection) if rejection.kind == RejectionKind::Fenced => {
+                Outcome::Rejected(rejection) if rejection.kind == RejectionKind::Fenced => {
                     Err(WorkError::Fenced)
                 }
-                Outcome::Refused(rejection) => Err(WorkError::Rejected(rejection)),
+                Outcome::Rejected(rejection) => Err(WorkError::Rejected(rejection)),
                 _ => Ok(()),
             },
             Err(ProposeError::NotLeader) => Err(WorkError::Fenced),
@@ -261,7 +261,7 @@ impl Journal for ReplicatedJournal {
         if self.work.handle.cluster_version() < IDENTITY_FROM {
             report.drop_response_headers();
         }
-        for entry in &mut report.set_aside {
+        for entry in &mut report.dead_lettered {
             let Some(event) = unjournaled.get(&entry.sequence) else { continue };
             entry.staged = match self.stage(&sink.org_id, entry.sequence, event).await {
                 // The document was deleted with its formation, so there is nothing left to deliver.
@@ -277,7 +277,7 @@ impl Journal for ReplicatedJournal {
         let org_id = sink.org_id.clone();
         let sink_id = sink.sink_id.clone();
         let command = SettleDeadLetters { fence, org_id, sink_id, report };
-        self.propose(Command::SettleLetters(command)).await
+        self.propose(Command::SettleDeadLetters(command)).await
     }
 
     async fn report(&self, sink: &Sink, update: SinkUpdate) -> Result<(), WorkError> {
@@ -286,13 +286,8 @@ impl Journal for ReplicatedJournal {
         }
         let org_id = sink.org_id.clone();
         let sink_id = sink.sink_id.clone();
-        let command = ReportSink {
-            fence: self.work.fence,
-            org_id,
-            sink_id,
-            revision: sink.revision,
-            news: update,
-        };
+        let command =
+            ReportSink { fence: self.work.fence, org_id, sink_id, revision: sink.revision, update };
         self.propose(Command::ReportSink(command)).await
     }
 

@@ -46,20 +46,20 @@ pub struct Delivery {
     /// The JSON object, which is identical on every attempt.
     pub body: Bytes,
     /// Whether the event is delivered out of sequence, as a redriven dead letter, a backfill or a test event.
-    pub is_letter: bool,
+    pub is_dead_letter: bool,
     /// A copy of the event if it isn't in the journal, used if the event has to be dead-lettered.
-    pub unjournalled: Option<Arc<JournalEvent>>,
+    pub unjournaled: Option<Arc<JournalEvent>>,
 }
 
 impl Delivery {
     /// Whether the event is a snapshot that a backfill sends.
     pub(crate) fn is_backfill(&self) -> bool {
-        self.is_letter && self.unjournalled.is_some()
+        self.is_dead_letter && self.unjournaled.is_some()
     }
 
     /// Whether the event is a dead letter that is being retried.
-    pub(crate) fn is_retried_letter(&self) -> bool {
-        self.is_letter && self.unjournalled.is_none()
+    pub(crate) fn is_retried_dead_letter(&self) -> bool {
+        self.is_dead_letter && self.unjournaled.is_none()
     }
 }
 

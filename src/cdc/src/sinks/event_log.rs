@@ -37,6 +37,6 @@ pub(super) fn document_event(org: &OrgId, formations: &[AppId], body: Bytes) -> 
 /// Whether an event has the form of a repair by `sink verify`. A repair must take effect even if the log has seen
 /// its ID, because the original may have been deleted or superseded.
 pub(super) fn may_be_repair(event: &Delivery) -> bool {
-    event.is_letter
+    event.is_dead_letter
         && [EventKind::Snapshot.word(), EventKind::Tombstone.word()].contains(&event.kind)
 }

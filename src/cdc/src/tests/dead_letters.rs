@@ -57,14 +57,14 @@ pub(super) async fn wait_for_dead_letters(
 
 #[tokio::test]
 async fn later_events_are_blocked_by_a_rejected_one_and_follow_it_in_order() {
-    use DeadLetterState::{Due, Refused};
+    use DeadLetterState::{Due, Rejected};
     let (journal, sink) = journal();
     let (scripted, switch) = failing_while_set(FailureClass::Rejected);
     journal.append(&documents(&["a", "bad", "b", "bad", "a"]));
     let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
-    wait_for_dead_letters(&journal, &[(2, Refused), (4, Due)]).await;
+    wait_for_dead_letters(&journal, &[(2, Rejected), (4, Due)]).await;
     journal.append(&documents(&["bad", "b"]));
-    wait_for_dead_letters(&journal, &[(2, Refused), (4, Due), (6, Due)]).await;
+    wait_for_dead_letters(&journal, &[(2, Rejected), (4, Due), (6, Due)]).await;
     // The first dead letter is rejected again, so the later ones aren't attempted.
     let before = journal.state.lock().unwrap().dead_letters[&2].0.attempts;
     journal.redrive(&[]);
@@ -76,7 +76,7 @@ async fn later_events_are_blocked_by_a_rejected_one_and_follow_it_in_order() {
     run.crash().await;
     let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
     journal.append(&documents(&["bad"]));
-    wait_for_dead_letters(&journal, &[(2, Refused), (4, Due), (6, Due), (8, Due)]).await;
+    wait_for_dead_letters(&journal, &[(2, Rejected), (4, Due), (6, Due), (8, Due)]).await;
     // Discarding the first dead letter unblocks the later ones, which the destination accepts.
     switch.store(false, Ordering::SeqCst);
     journal.discard(2);
@@ -106,7 +106,7 @@ async fn with_relaxed_order_only_the_rejected_event_is_dead_lettered() {
     journal.append(&documents(&["a", "a", "a"]));
     let run =
         Run::start(&journal, &Sink { attempts_max: Some(2), ..sink }, Arc::clone(&scripted) as _);
-    wait_for_dead_letters(&journal, &[(2, DeadLetterState::Refused)]).await;
+    wait_for_dead_letters(&journal, &[(2, DeadLetterState::Rejected)]).await;
     switch.store(false, Ordering::SeqCst);
     journal.redrive(&[2]);
     wait_for_dead_letters(&journal, &[]).await;
@@ -128,7 +128,7 @@ async fn event_that_keeps_failing_while_others_succeed_is_dead_lettered() {
     .await;
     assert!(journal.state.lock().unwrap().dead_letters.is_empty());
     journal.append(&documents(&["a"]));
-    wait_for_dead_letters(&journal, &[(1, DeadLetterState::Refused)]).await;
+    wait_for_dead_letters(&journal, &[(1, DeadLetterState::Rejected)]).await;
     run.stop().await;
 }
 
@@ -143,8 +143,8 @@ fn redrive_results_are_reported_before_new_dead_letters() {
     queue.record_delivered(old.sequence);
     // The cluster may have room for the new dead letter only after deleting the delivered one.
     let first = queue.take_report().unwrap();
-    assert_eq!((first.delivered, first.set_aside.len()), (vec![1], 0));
-    assert_eq!(queue.take_report().unwrap().set_aside[0].sequence, 2);
+    assert_eq!((first.delivered, first.dead_lettered.len()), (vec![1], 0));
+    assert_eq!(queue.take_report().unwrap().dead_lettered[0].sequence, 2);
     assert_eq!(queue.take_report(), None);
 }
 
@@ -155,7 +155,7 @@ async fn dead_letters_survive_failed_reports_to_the_cluster() {
     journal.state.lock().unwrap().commit_failures = 2;
     journal.append(&documents(&["bad", "a", "bad"]));
     let run = Run::start(&journal, &sink, scripted as _);
-    wait_for_dead_letters(&journal, &[(1, DeadLetterState::Refused), (3, DeadLetterState::Due)])
+    wait_for_dead_letters(&journal, &[(1, DeadLetterState::Rejected), (3, DeadLetterState::Due)])
         .await;
     run.stop().await;
 }
@@ -167,7 +167,7 @@ async fn event_is_dead_lettered_after_the_configured_number_of_attempts() {
     journal.append(&documents(&["bad"]));
     let run =
         Run::start(&journal, &Sink { attempts_max: Some(3), ..sink }, Arc::clone(&scripted) as _);
-    wait_for_dead_letters(&journal, &[(1, DeadLetterState::Refused)]).await;
+    wait_for_dead_letters(&journal, &[(1, DeadLetterState::Rejected)]).await;
     run.stop().await;
     assert_eq!(scripted.attempts.lock().unwrap().len(), 3);
 }
@@ -205,7 +205,8 @@ async fn five_days_of_failures_across_leaders_disable_a_sink() {
         reason: "no".into(),
         next_try_at: 0,
     };
-    journal.state.lock().unwrap().cursors.get_mut(&sink.sink_id).unwrap().trouble = Some(failure);
+    journal.state.lock().unwrap().cursors.get_mut(&sink.sink_id).unwrap().last_failure =
+        Some(failure);
     let run = Run::start(&journal, &sink, failing_while_set(FailureClass::Down).0);
     wait_for_halt(&journal, HaltCause::Failing).await;
     run.stop().await;
@@ -213,7 +214,8 @@ async fn five_days_of_failures_across_leaders_disable_a_sink() {
 
 /// Waits until two reports have carried a failure, so that the first one's decision is made. Returns its start.
 async fn wait_for_failure_without_halt(journal: &MemoryJournal) -> u64 {
-    let is_failure = |one: &&SinkUpdate| matches!(one, SinkUpdate::Tried { trouble: Some(_), .. });
+    let is_failure =
+        |one: &&SinkUpdate| matches!(one, SinkUpdate::Tried { last_failure: Some(_), .. });
     eventually("a failure is reported twice", async || {
         let count = journal.state.lock().unwrap().reports.iter().filter(is_failure).count();
         if count >= 2 { Ok(()) } else { Err(format!("{count} reports")) }
@@ -221,7 +223,7 @@ async fn wait_for_failure_without_halt(journal: &MemoryJournal) -> u64 {
     .await;
     let halted = SinkUpdate::Halted(HaltCause::Failing);
     assert!(!journal.state.lock().unwrap().reports.contains(&halted));
-    journal.committed().trouble.unwrap().since
+    journal.committed().last_failure.unwrap().since
 }
 
 #[tokio::test]
@@ -230,7 +232,8 @@ async fn time_spent_switched_off_does_not_count_toward_the_five_days() {
     journal.append(&documents(&["bad"]));
     let since = unix_ms() - 2 * FAILING_MS_MAX;
     let failure = DeliveryFailure { since, status: None, reason: "no".into(), next_try_at: 0 };
-    journal.state.lock().unwrap().cursors.get_mut(&sink.sink_id).unwrap().trouble = Some(failure);
+    journal.state.lock().unwrap().cursors.get_mut(&sink.sink_id).unwrap().last_failure =
+        Some(failure);
     journal.state.lock().unwrap().clock_gaps.record_outage(since + FAILING_MS_MAX / 2, unix_ms());
     let run = Run::start(&journal, &sink, failing_while_set(FailureClass::Down).0);
     assert_eq!(wait_for_failure_without_halt(&journal).await, since);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use peat_gateway_state::command::{RepairFrom, SinkUpdate};
-use peat_gateway_state::record::DeadLetterState::{Due, Refused};
+use peat_gateway_state::record::DeadLetterState::{Due, Rejected};
 
 use super::dead_letters::{documents, failing_while_set, journal, wait_for_dead_letters};
 use super::{Rejecting, Run, Scripted, eventually, fast_retry_policy};
@@ -93,7 +93,7 @@ async fn bad_event_is_dead_lettered_wherever_it_is_in_a_single_lane() {
         };
         journal.append(&documents(&names));
         let run = Run::start(&journal, &sink, Arc::new(destination));
-        wait_for_dead_letters(&journal, &[(sequence, Refused)]).await;
+        wait_for_dead_letters(&journal, &[(sequence, Rejected)]).await;
         run.stop().await;
     }
 }
@@ -104,7 +104,7 @@ async fn event_that_was_overtaken_under_an_earlier_worker_is_dead_lettered() {
     journal.append(&documents(&["bad", "a"]));
     journal.state.lock().unwrap().cursors.get_mut(&sink.sink_id).unwrap().ahead = vec![(2, 2)];
     let run = Run::start(&journal, &sink, failing_while_set(FailureClass::Rejected).0);
-    wait_for_dead_letters(&journal, &[(1, Refused)]).await;
+    wait_for_dead_letters(&journal, &[(1, Rejected)]).await;
     run.stop().await;
 }
 
@@ -115,7 +115,7 @@ async fn dead_letters_are_retried_without_a_redrive() {
     journal.append(&documents(&["bad", "a", "bad"]));
     let policy = RetryPolicy { dead_letter_min: Duration::from_millis(50), ..fast_retry_policy() };
     let run = Run::with_policy(&journal, &sink, Arc::clone(&scripted) as _, policy);
-    wait_for_dead_letters(&journal, &[(1, Refused), (3, Due)]).await;
+    wait_for_dead_letters(&journal, &[(1, Rejected), (3, Due)]).await;
     switch.store(false, Ordering::SeqCst);
     wait_for_dead_letters(&journal, &[]).await;
     run.stop().await;

@@ -25,8 +25,8 @@ impl Message for Items {
             kind: "test",
             observed_at: 0,
             body: self.0.clone().into(),
-            is_letter: true,
-            unjournalled: None,
+            is_dead_letter: true,
+            unjournaled: None,
         }
     }
 

@@ -82,7 +82,7 @@ impl Run {
             closing.clone(),
             CancellationToken::new(),
         ));
-        let attempt_log = Arc::new(AttemptLog::new(sink.clone(), journal.committed().trouble));
+        let attempt_log = Arc::new(AttemptLog::new(sink.clone(), journal.committed().last_failure));
         let context = WorkerContext {
             journal: Arc::clone(journal),
             sink: sink.clone(),

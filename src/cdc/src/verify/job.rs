@@ -173,7 +173,7 @@ impl Reporter {
         let index = self.request.index;
         let report = ReportJob { fence: self.work.fence, org_id, index, progress };
         match self.work.propose(Command::ReportJob(report)).await?.outcome {
-            Outcome::Refused(rejection) => Err(Error::Rejected(rejection.detail)),
+            Outcome::Rejected(rejection) => Err(Error::Rejected(rejection.detail)),
             _ => Ok(()),
         }
     }

@@ -91,7 +91,7 @@ impl<J: Journal> Worker<J> {
         let strikes = self.evidence.strikes(shared);
         let is_final = self.evidence.is_bad(shared)
             || self.sink.attempts_max.is_some_and(|attempts_max| strikes >= attempts_max)
-            || (delivery.is_retried_letter()
+            || (delivery.is_retried_dead_letter()
                 && self.dead_letters.queue.is_automatic(delivery.sequence));
         if is_final && self.can_dead_letter(delivery) {
             self.dead_letter(shared, strikes + 1, delivery, failure);
@@ -248,7 +248,7 @@ impl<J: Journal> Worker<J> {
             return false;
         }
         // A dead letter is retried on its own schedule anyway.
-        let returns = delivery.is_retried_letter()
+        let returns = delivery.is_retried_dead_letter()
             && (failure.class == FailureClass::Rejected
                 || (!failure.is_rate_limit()
                     && self.dead_letters.queue.is_automatic(delivery.sequence)));
@@ -264,7 +264,7 @@ impl<J: Journal> Worker<J> {
 
     /// Whether the cluster can store an event as a dead letter. If not, the event stays in its lane.
     fn can_dead_letter(&mut self, delivery: &Delivery) -> bool {
-        if delivery.is_retried_letter() {
+        if delivery.is_retried_dead_letter() {
             return true;
         }
         if !self.dead_letters.queue.has_room(delivery.body.len()) {
@@ -281,7 +281,7 @@ impl<J: Journal> Worker<J> {
     fn dead_letter(&mut self, lane: usize, attempts: u32, delivery: &Delivery, failure: &Failure) {
         let queue = &mut self.dead_letters.queue;
         let is_repeated = queue.is_automatic(delivery.sequence);
-        if delivery.is_retried_letter() {
+        if delivery.is_retried_dead_letter() {
             let sequence = queue.take_restated(delivery).unwrap_or(delivery.sequence);
             let may_be_outage = failure.class == FailureClass::Down
                 && self.failed_attempts > 1
@@ -294,7 +294,7 @@ impl<J: Journal> Worker<J> {
                 queued.iter().for_each(|waiting| queue.dead_letter(waiting, 0, None));
             }
         }
-        if self.lanes.set_aside(lane, delivery) {
+        if self.lanes.dead_lettered(lane, delivery) {
             self.evidence.inherit(lane)
         } else {
             self.evidence.clear(lane, delivery.sequence)

@@ -417,10 +417,10 @@ impl<J: Journal> Worker<J> {
         let latency = self.metrics.latency.local();
         let now_ms = unix_ms();
         for delivery in &batch {
-            if !delivery.is_letter && delivery.unjournalled.is_none() {
+            if !delivery.is_dead_letter && delivery.unjournaled.is_none() {
                 latency.observe(age_seconds(delivery.observed_at, now_ms));
             }
-            match (delivery.is_backfill(), delivery.is_letter) {
+            match (delivery.is_backfill(), delivery.is_dead_letter) {
                 (true, _) => self.backfill.settle(delivery.sequence),
                 (false, true) => self.settle_dead_letter(delivery),
                 (false, false) => self.progress.acknowledge(delivery.sequence),

@@ -69,7 +69,7 @@ impl<J: Journal> Worker<J> {
             held.filter(|lane| self.lanes.repeats(*lane).is_some() && self.lanes.queued(*lane) > 1);
         let first =
             self.lanes.first_of_random_document(fastrand::choice(Vec::from_iter(repeated))?)?;
-        Some(Delivery { is_letter: true, ..first.clone() })
+        Some(Delivery { is_dead_letter: true, ..first.clone() })
     }
 
     /// Whether a failed batch is retried as it was.
@@ -86,7 +86,7 @@ impl<J: Journal> Worker<J> {
                 FailureClass::Rejected => {
                     !self.evidence.implicates(lane)
                         && !self.evidence.is_splitting(lane)
-                        && !batch.iter().any(Delivery::is_retried_letter)
+                        && !batch.iter().any(Delivery::is_retried_dead_letter)
                 }
                 FailureClass::Down => {
                     !failure.is_ambiguous || self.lanes.repeats(lane) < Some(REPEATS_MAX)

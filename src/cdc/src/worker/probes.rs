@@ -116,7 +116,7 @@ impl<J: Journal> Worker<J> {
         let (accepted, at) = self.last_accepted.as_ref()?;
         let is_useful =
             at.elapsed() >= self.policy.overlap_wait && queue.has_states() && has_newer();
-        is_useful.then(|| Delivery { is_letter: true, ..accepted.clone() })
+        is_useful.then(|| Delivery { is_dead_letter: true, ..accepted.clone() })
     }
 
     /// Returns the documents with undelivered events up to the end of the window.

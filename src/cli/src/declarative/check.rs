@@ -112,7 +112,7 @@ pub(super) async fn prepare(
         }
         problems.extend(own.into_iter().map(|why| change.problem(why)));
     }
-    if problems.is_empty() { Ok(all_secrets) } else { Err(rejected(Exit::Refused, &problems)) }
+    if problems.is_empty() { Ok(all_secrets) } else { Err(rejected(Exit::Rejected, &problems)) }
 }
 
 /// Returns the reasons why a change is impossible or needs a flag that wasn't given.
@@ -209,7 +209,7 @@ async fn ask_gateway(
     };
     match Box::pin(checks).await {
         Ok(problems) => Ok(problems),
-        Err(error) if exit_of(&error) == Exit::Refused => Ok(vec![error.to_string()]),
+        Err(error) if exit_of(&error) == Exit::Rejected => Ok(vec![error.to_string()]),
         Err(error) => {
             let hint = match exit_of(&error) {
                 Exit::NotFound => {

@@ -198,7 +198,7 @@ impl DiffArguments {
     /// Reads the files, and the part of the cluster that they cover.
     async fn read(self) -> Result<(Client, Desired, Live, Report), Failure> {
         let desired = Desired::read(&self.files);
-        let mut desired = desired.map_err(|problems| rejected(Exit::Refused, &problems))?;
+        let mut desired = desired.map_err(|problems| rejected(Exit::Rejected, &problems))?;
         let context = self.connection.connect(&Process)?;
         let live = Live::read_for(&context.client, &desired).await?;
         stored_defaults::keep(&mut desired, &live);
@@ -217,7 +217,7 @@ fn checked_plan<'s>(
 ) -> Result<Plan<'s>, Failure> {
     let plan = Plan::new(desired, live, options);
     let problems = check::references(desired, live, &plan);
-    if problems.is_empty() { Ok(plan) } else { Err(rejected(Exit::Refused, &problems)) }
+    if problems.is_empty() { Ok(plan) } else { Err(rejected(Exit::Rejected, &problems)) }
 }
 
 /// Makes the changes in order, and stops at the first failure, because later changes may depend on it.

@@ -92,7 +92,7 @@ pub(crate) async fn run(
             errors => {
                 let why =
                     format!("errors in {errors} of {} rows; nothing was changed", steps.len());
-                Err(Failure::new(Exit::Refused, why))
+                Err(Failure::new(Exit::Rejected, why))
             }
         };
     }
@@ -223,7 +223,7 @@ impl Importer<'_> {
                 };
                 match written {
                     Ok(()) => entry.status = "created".to_owned(),
-                    Err(failure) if failure.exit() == Exit::Refused => {
+                    Err(failure) if failure.exit() == Exit::Rejected => {
                         entry.status = ERROR.to_owned();
                         entry.detail = failure.message().to_owned();
                     }

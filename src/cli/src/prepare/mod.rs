@@ -236,5 +236,5 @@ fn invalid(message: impl Into<String>) -> Failure {
 
 /// Returns the failure for a file that is unusable or in the way.
 fn rejected(message: impl Into<String>) -> Failure {
-    Failure::new(Exit::Refused, message)
+    Failure::new(Exit::Rejected, message)
 }

@@ -345,8 +345,8 @@ mod tests {
     #[test]
     fn missing_and_misplaced_options_are_named() {
         for (options, exit, named) in [
-            ("--file f --batch-max 5", Exit::Refused, "--batch-max"),
-            ("--redis redis://cache", Exit::Refused, "--stream"),
+            ("--file f --batch-max 5", Exit::Rejected, "--batch-max"),
+            ("--redis redis://cache", Exit::Rejected, "--stream"),
             ("--batch-max 5", Exit::Usage, "--webhook"),
         ] {
             let failure = sink_type(options, &Value::Null).unwrap_err();

@@ -102,7 +102,7 @@ fn check_destination(destination: &Destination, overwrite: bool) -> Result<(), F
                 "{} already exists; choose another name or pass --overwrite",
                 file.display()
             );
-            Err(Failure::new(Exit::Refused, text))
+            Err(Failure::new(Exit::Rejected, text))
         }
         Destination::Stdout if io::stdout().is_terminal() => {
             let text = "can't write a snapshot to a terminal; specify a file or redirect stdout";

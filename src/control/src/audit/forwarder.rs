@@ -175,7 +175,7 @@ impl Forwarder {
             reached,
             failure: failure.clone(),
         };
-        if let Outcome::Refused(rejection) =
+        if let Outcome::Rejected(rejection) =
             self.work.propose(Command::ReportForwarding(report)).await?.outcome
         {
             return Err(rejection.detail.into());
@@ -255,7 +255,7 @@ fn delivery(chain: Option<&OrgId>, entry: AuditEntry) -> Delivery {
         observed_at: entry.time,
         body: json!(AuditEntryView::from_entry(chain, entry)).to_string().into(),
         // Entries are numbered per chain, so a destination must deduplicate by ID rather than by position.
-        is_letter: true,
-        unjournalled: None,
+        is_dead_letter: true,
+        unjournaled: None,
     }
 }

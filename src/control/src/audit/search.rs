@@ -101,7 +101,7 @@ impl Audit {
             let page = AuditPage::begin(reader, chain, &search)?;
             let filter = Filter::from(search);
             page.fill(reader, true, limit, |entry| {
-                Ok(entry.action == AuditAction::Refused
+                Ok(entry.action == AuditAction::Rejected
                     && DeviceTarget::parse(&entry.target).is_some_and(|target| {
                         target.org == org && app.as_ref().is_none_or(|app| target.app == app)
                     })

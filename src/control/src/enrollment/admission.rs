@@ -257,11 +257,11 @@ impl Enrollment {
             Entitlement::Token { token_id, .. } => {
                 actor(applicant, TokenPrincipal { id: token_id.as_str() }.to_string())
             }
-            Entitlement::Provider { voucher, .. } => {
+            Entitlement::Provider { attestation, .. } => {
                 let provider =
-                    ScopedId { org: Some(scope.org.clone()), id: voucher.idp_id.clone() };
-                let person = Grantee::person(provider, &voucher.name).to_string();
-                Actor { method: Some(voucher.method.clone()), ..actor(applicant, person) }
+                    ScopedId { org: Some(scope.org.clone()), id: attestation.idp_id.clone() };
+                let person = Grantee::person(provider, &attestation.name).to_string();
+                Actor { method: Some(attestation.method.clone()), ..actor(applicant, person) }
             }
             _ => actor(applicant, "anonymous".to_owned()),
         };
@@ -356,7 +356,7 @@ pub(super) fn dry_run(snapshot: &Snapshot, envelope: &Envelope) -> Result<Outcom
     let mut rows = Overlay::new(snapshot.reader());
     let applied = apply(&mut rows, &position, &codec::encode(envelope)).map_err(Error::internal)?;
     match applied.outcome {
-        Outcome::Refused(rejection) => Err(Error { audited: false, ..rejection.into() }),
+        Outcome::Rejected(rejection) => Err(Error { audited: false, ..rejection.into() }),
         outcome => Ok(outcome),
     }
 }

@@ -138,7 +138,7 @@ impl Enrollment {
         let reader = snapshot.reader();
         // After a restore, the certificate may be that of the revoked key's replacement.
         let covers_key = |revoked| !is_relearned || revoked == Revocation::UNKNOWN_KEY;
-        let (command, refusal) = if query::revoked_key(reader, org, app, &node_id)?
+        let (command, rejection) = if query::revoked_key(reader, org, app, &node_id)?
             .is_some_and(covers_key)
             && query::certificate(reader, org, app, &node_id)?.is_none()
             && query::revocation(reader, org, app, &subject)?.is_none()
@@ -154,8 +154,8 @@ impl Enrollment {
                 subject: Some(subject),
                 revokes_token: None,
             };
-            let refusal = Error::new(Kind::Conflict, code::CERTIFICATE_REVOKED, detail);
-            (Command::RevokeCertificate(revoke), Some(refusal))
+            let rejection = Error::new(Kind::Conflict, code::CERTIFICATE_REVOKED, detail);
+            (Command::RevokeCertificate(revoke), Some(rejection))
         } else if is_relearned {
             let relearn = Relearn::new((scope.org, scope.app), Relearned::Certificate(signed));
             (Extension::Relearn(relearn).into(), None)
@@ -171,6 +171,6 @@ impl Enrollment {
         dry_run(&snapshot, &envelope)?;
         drop(snapshot);
         self.store.propose_envelope(&envelope).await?;
-        refusal.map_or(Ok(()), Err)
+        rejection.map_or(Ok(()), Err)
     }
 }

@@ -20,7 +20,7 @@ pub struct Applicant {
     /// The enrollment token that the device presented, if any.
     pub token: Option<Zeroizing<String>>,
     /// The device's credentials from an identity provider.
-    pub vouching: ProviderCredentials,
+    pub provider_credentials: ProviderCredentials,
     /// The device's address without the port, used to count rejections.
     pub source: String,
     /// The request ID, for logs and the audit log.

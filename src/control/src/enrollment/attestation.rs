@@ -24,7 +24,7 @@ use crate::{Error, Kind, Reply, Snapshot};
 
 /// Returns whether an applicant presents a credential that only an identity provider could have issued.
 pub(super) fn has_provider_credential(applicant: &Applicant) -> bool {
-    applicant.vouching.shown.is_some()
+    applicant.provider_credentials.shown.is_some()
         || applicant.token.as_ref().is_some_and(|token| !token.trim().starts_with(tokens::PREFIX))
 }
 
@@ -35,7 +35,7 @@ pub(super) fn evidence(
     formation: &Formation,
     applicant: &Applicant,
 ) -> Result<Option<Evidence>, Error> {
-    let ProviderCredentials { shown, incidental, .. } = &applicant.vouching;
+    let ProviderCredentials { shown, incidental, .. } = &applicant.provider_credentials;
     let possible =
         match (formation.enrollment_policy, applicant.token.as_ref().map(|token| token.trim())) {
             (EnrollmentPolicy::Strict, _) => None,
@@ -91,9 +91,12 @@ impl Enrollment {
         evidence: Evidence,
         min_index: u64,
     ) -> Result<PollResult<VerifiedIdentity>, Error> {
-        let Applicant { org, app, key, node_id, vouching, .. } = applicant;
-        let among =
-            DeviceProviders { org: &scope.org, idp_id: vouching.idp_id.as_deref(), min_index };
+        let Applicant { org, app, key, node_id, provider_credentials, .. } = applicant;
+        let among = DeviceProviders {
+            org: &scope.org,
+            idp_id: provider_credentials.idp_id.as_deref(),
+            min_index,
+        };
         let proof = match evidence {
             Evidence::DeviceCode(code) => {
                 return self.providers.poll_device_code(among, &code).await;
@@ -163,7 +166,7 @@ impl Enrollment {
             }
             _ => identity.proof_hash,
         });
-        let voucher = Box::new(Attestation {
+        let attestation = Box::new(Attestation {
             idp_id: provider.id,
             name: identity.name,
             method: method.to_owned(),
@@ -172,7 +175,7 @@ impl Enrollment {
         });
         let proof_ends_at = identity.valid_until_ms;
         let rules_revision = rule_set.revision;
-        Ok((allowance, Entitlement::Provider { voucher, proof_ends_at, rules_revision }))
+        Ok((allowance, Entitlement::Provider { attestation, proof_ends_at, rules_revision }))
     }
 }
 

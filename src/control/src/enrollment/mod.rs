@@ -20,7 +20,7 @@
 //! * [`tokens`]: enrollment tokens and their format.
 //! * [`authority`]: signing with a formation's genesis.
 //! * [`proof`]: proof of possession of a device's key.
-//! * [`vouching`]: credentials from identity providers.
+//! * [`provider_credentials`]: credentials from identity providers.
 //! * [`rules`], [`rule_set`]: the admission rules that apply to those credentials.
 //! * [`attempts`]: rate limits on rejected requests.
 

@@ -30,7 +30,7 @@ pub enum SimulationInput {
 #[derive(Debug, Default)]
 pub struct Simulation {
     /// The reason, if the credential was rejected, or a rule can't be evaluated against its claims.
-    pub refusal: Option<String>,
+    pub rejection: Option<String>,
     /// The person or machine that the credential identifies.
     pub name: Option<String>,
     /// The provider whose rules were evaluated.
@@ -174,7 +174,8 @@ impl Rules {
                 ),
                 // The administrator's client would interpret a 401 as its own session having expired.
                 Err(error) if error.kind == Kind::Unauthenticated => {
-                    let value = Simulation { refusal: Some(error.detail), ..Simulation::default() };
+                    let value =
+                        Simulation { rejection: Some(error.detail), ..Simulation::default() };
                     return Ok(Reply { value, index });
                 }
                 Err(error) => return Err(error),
@@ -182,13 +183,13 @@ impl Rules {
         };
         let simulate = move || {
             let input = RuleInput { app: &scope.app, idp_id: idp_id.as_deref(), claims: &claims };
-            let (deciding, refusal) = match rule_set.deciding(input) {
+            let (deciding, rejection) = match rule_set.deciding(input) {
                 Ok(rule) => (rule.cloned(), None),
                 Err(why) => (None, Some(format!("denied, because {why}"))),
             };
             let verdicts =
                 rule_set.rules.iter().map(|rule| (rule.clone(), rule.verdict(input))).collect();
-            Simulation { refusal, name, idp_id, claims, deciding, verdicts }
+            Simulation { rejection, name, idp_id, claims, deciding, verdicts }
         };
         Ok(Reply { value: self.cpu_pool.run(move |_| Ok(simulate())).await?, index })
     }

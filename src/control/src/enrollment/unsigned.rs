@@ -71,7 +71,7 @@ impl Enrollment {
             app: app.clone(),
             node_id: applicant.node_id.clone(),
             token: None,
-            vouching: Default::default(),
+            provider_credentials: Default::default(),
             source: applicant.source.clone(),
             request_id: applicant.request_id.clone(),
             ..*applicant

@@ -212,7 +212,7 @@ fn sealing(snapshot: &Snapshot) -> Result<(String, [u8; 16]), Error> {
         Error::new(Kind::Unavailable, "not_initialized", "the cluster is not initialized yet")
     })?;
     let name = sealed_with(&settings.key_check).ok_or_else(|| {
-        Error::from(KeyError::Refused {
+        Error::from(KeyError::Rejected {
             kind: "key check",
             record: "cluster".to_owned(),
             reason: "it is not an envelope".to_owned(),

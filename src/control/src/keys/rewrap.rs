@@ -216,7 +216,7 @@ async fn rewrapped(
 ) -> Result<Option<Vec<u8>>, KeyError> {
     let Some((kind, (org, record))) = SecretKind::of(row.space).zip(keys::sealed_record(&row.key))
     else {
-        return Err(KeyError::Refused {
+        return Err(KeyError::Rejected {
             kind: row.space.name(),
             record: row.key.escape_ascii().to_string(),
             reason: "its key names no record".to_owned(),
@@ -241,7 +241,7 @@ async fn commit(leader: &impl Leader, step: RewrapSecrets) -> Result<(), StepErr
     let key_found = step.rows.len();
     match leader.commit(Command::RewrapSecrets(step)).await {
         // Another re-wrap has started. The next read picks it up.
-        Ok(Outcome::Refused(rejection)) => Err(StepError::Retry(rejection.detail)),
+        Ok(Outcome::Rejected(rejection)) => Err(StepError::Retry(rejection.detail)),
         Ok(_) => {
             if ended {
                 info!(rewrapped = key_found, "finished a re-wrap pass over all secrets");

@@ -80,7 +80,11 @@ impl Ingress {
             role: role.map(|role| role.name().to_owned()),
             problems,
             queued: query::count_ingress_commands(reader, Space::IngressQueue, Some(&org))?,
-            dead_letters: query::count_ingress_commands(reader, Space::IngressLetter, Some(&org))?,
+            dead_letters: query::count_ingress_commands(
+                reader,
+                Space::IngressDeadLetter,
+                Some(&org),
+            )?,
             evicted: query::ingress_cursor(reader, &org)?.evicted,
         };
         Ok(Reply { value, index: snapshot.index() })
@@ -154,7 +158,7 @@ impl Ingress {
         let command = Command::ChangeIngress(ChangeIngress { org_id: org_id(org)?, change });
         let reply = self.store.propose(call, command).await?;
         match reply.value {
-            Outcome::Letters(value) | Outcome::Refreshed(value) => {
+            Outcome::DeadLetters(value) | Outcome::Refreshed(value) => {
                 Ok(Reply { value, index: reply.index })
             }
             other => Err(unexpected(&other)),

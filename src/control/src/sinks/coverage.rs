@@ -223,7 +223,7 @@ fn explain(
     } else if let Some(letter) = letter {
         ("dead_lettered", format!("dead-lettered: {}", letter.answer))
     } else if !cursor.covers(answer.sequence) {
-        let why = match (sink.enabled, &cursor.trouble) {
+        let why = match (sink.enabled, &cursor.last_failure) {
             (false, _) => "the sink is stopped".to_owned(),
             (true, Some(failure)) => {
                 format!("the sink is retrying: {}", without_response(&failure.reason))

@@ -99,7 +99,7 @@ impl DeadLetters {
             call,
             snapshot.reader(),
             Some(&org),
-            AuditAction::ReadLetter,
+            AuditAction::ReadDeadLetter,
             target,
         )?;
         let value = DeadLetterWithEvent { letter, event: to_event(&org, event)? };
@@ -121,13 +121,13 @@ impl DeadLetters {
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         if dry_run {
             return self
-                .count(call, of, &choice, |letter| letter.state == DeadLetterState::Refused)
+                .count(call, of, &choice, |letter| letter.state == DeadLetterState::Rejected)
                 .await;
         }
         let org_id = org_id(org)?;
         let sink_id = sink_id(sink)?;
         let command = RedriveDeadLetters { org_id, sink_id, choice };
-        counted(self.store.propose(call, Command::RedriveLetters(command)).await?)
+        counted(self.store.propose(call, Command::RedriveDeadLetters(command)).await?)
     }
 
     /// Permanently discards dead letters and returns their number. With `dry_run`, only counts them.
@@ -150,7 +150,7 @@ impl DeadLetters {
         let org_id = org_id(org)?;
         let sink_id = sink_id(sink)?;
         let command = DiscardDeadLetters { org_id, sink_id, choice, reason };
-        counted(self.store.propose(call, Command::DiscardLetters(command)).await?)
+        counted(self.store.propose(call, Command::DiscardDeadLetters(command)).await?)
     }
 
     async fn count(
@@ -167,7 +167,7 @@ impl DeadLetters {
 
 fn counted(reply: Reply<Outcome>) -> Result<Reply<u64>, Error> {
     match reply.value {
-        Outcome::Letters(value) => Ok(Reply { value, index: reply.index }),
+        Outcome::DeadLetters(value) => Ok(Reply { value, index: reply.index }),
         other => Err(unexpected(&other)),
     }
 }

@@ -165,12 +165,12 @@ fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
     let state = SinkState::of(sink, &cursor);
     // The number of dead letters per sink is bounded.
     let letters = query::dead_letters(reader, org_id, sink_id, None, usize::MAX)?;
-    let rejected = letters.iter().filter(|letter| letter.state == DeadLetterState::Refused);
+    let rejected = letters.iter().filter(|letter| letter.state == DeadLetterState::Rejected);
     let last_rejection =
         rejected.clone().max_by_key(|letter| letter.refused_at).map(|letter| &letter.answer);
     let documents: BTreeSet<_> =
         letters.iter().map(|letter| (&letter.app_id, &letter.document)).collect();
-    let failure = cursor.trouble.as_ref();
+    let failure = cursor.last_failure.as_ref();
     let waiting = failure.filter(|_| state == SinkState::Waiting);
     let history = query::sink_history(reader, org_id, sink_id)?;
     let since = match state {

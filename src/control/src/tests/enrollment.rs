@@ -48,7 +48,7 @@ fn applicant(number: u8, node: &str, token: Option<&str>) -> Applicant {
         node_id: node.to_owned(),
         tier: Some(Tier::Edge),
         token: token.map(|token| Zeroizing::new(token.to_owned())),
-        vouching: Default::default(),
+        provider_credentials: Default::default(),
         source: format!("192.0.2.{number}"),
         request_id: "test".to_owned(),
     }
@@ -364,7 +364,7 @@ async fn field_signed_certificate_is_registered_and_revoked_with_its_issuer() {
 async fn formation_and_providers_are_looked_up_with_one_linearizable_read() {
     let (service, memory) = formation(EnrollmentPolicy::Controlled).await;
     let mut device = applicant(1, "a", None);
-    device.vouching.shown = Some(Evidence::Token("opaque".to_owned()));
+    device.provider_credentials.shown = Some(Evidence::Token("opaque".to_owned()));
     memory.linearizable_reads.store(0, Ordering::Relaxed);
     let rejection = service.enrollment.enroll(device).await.err().unwrap();
     assert!(rejection.detail.contains("no enabled oidc provider"), "{rejection}");

@@ -47,12 +47,12 @@ async fn formation_is_created_with_an_encrypted_genesis_for_its_mesh() {
 #[tokio::test]
 async fn a_retried_creation_gets_the_first_formation() {
     let (service, cluster) = service().await;
-    cluster.loses_answers.store(true, Ordering::Relaxed);
+    cluster.loses_responses.store(true, Ordering::Relaxed);
     let lost = service.formations.create(&call_with_key("k"), "acme", new("alpha")).await;
     let lost = lost.unwrap_err();
     assert_eq!((lost.kind, lost.code.as_ref()), (Kind::UnknownOutcome, "unknown_outcome"));
     assert!(lost.detail.contains("Idempotency-Key"));
-    cluster.loses_answers.store(false, Ordering::Relaxed);
+    cluster.loses_responses.store(false, Ordering::Relaxed);
     let again = service.formations.create(&call_with_key("k"), "acme", new("alpha")).await.unwrap();
     let read = service.formations.get(&call(), "acme", "alpha").await.unwrap();
     assert_eq!(again.value, read.value);

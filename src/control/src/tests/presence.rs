@@ -71,7 +71,7 @@ impl Site {
         };
         let Formation { org_id, app_id, .. } = self.formation();
         let peers = vec![peer];
-        self.cluster.lead(Command::RememberPeers(RecordPeers { fence, org_id, app_id, peers }));
+        self.cluster.lead(Command::RecordPeers(RecordPeers { fence, org_id, app_id, peers }));
     }
 
     fn connect(&self, key: PublicKey) {

@@ -56,12 +56,12 @@ async fn a_webhook_gets_a_signing_secret_that_is_shown_once() {
 async fn a_retried_creation_shows_the_first_secret_again() {
     let (service, cluster) = service().await;
     let key = call_with_key("k");
-    cluster.loses_answers.store(true, Ordering::Relaxed);
+    cluster.loses_responses.store(true, Ordering::Relaxed);
     assert_eq!(
         code_of(service.sinks.create(&key, "acme", webhook(URL, None)).await),
         "unknown_outcome"
     );
-    cluster.loses_answers.store(false, Ordering::Relaxed);
+    cluster.loses_responses.store(false, Ordering::Relaxed);
     let again = service.sinks.create(&key, "acme", webhook(URL, None)).await.unwrap().value;
     let (credentials, _) = stored(&cluster, again.sink.sink_id.as_str()).await;
     assert_eq!(again.signing_secret.as_ref(), credentials.signing_secrets.first());

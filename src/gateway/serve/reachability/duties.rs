@@ -82,7 +82,7 @@ impl Survey {
         let mut duties = Vec::new();
         for (target, cursor) in cursors {
             let has_delivered = cursor.delivered.unwrap_or(0) > *before.get(&target).unwrap_or(&0);
-            duties.push(match cursor.trouble {
+            duties.push(match cursor.last_failure {
                 Some(failure) => (failure.since, Duty { target, status: Status::Failing }),
                 None if has_delivered => (0, Duty { target, status: Status::Serving }),
                 None => (0, Duty { target, status: Status::Idle }),

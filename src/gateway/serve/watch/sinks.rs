@@ -106,9 +106,9 @@ impl Condition {
     /// Returns the condition that has lasted long enough to be reported in `/health`, if any.
     fn lasting(state: SinkState, cursor: &Cursor, has_warnings: bool, now_ms: u64) -> Option<Self> {
         let fails_for_long = cursor
-            .trouble
+            .last_failure
             .as_ref()
-            .is_some_and(|trouble| trouble.since + FAILING_NOTICE_MS <= now_ms);
+            .is_some_and(|last_failure| last_failure.since + FAILING_NOTICE_MS <= now_ms);
         Some(match state {
             SinkState::Suspended => Self::Suspended,
             SinkState::Off => Self::Disabled,
@@ -164,7 +164,7 @@ fn tenant_problems(sample: &SinkSample) -> Vec<TenantProblem> {
     let Sink { org_id: org, sink_id: id, .. } = sink;
     let name = sink.name.as_deref().unwrap_or(id.as_str());
     let lasting = Condition::lasting(state, cursor, warning.is_some(), unix_ms());
-    let failure = cursor.trouble.as_ref();
+    let failure = cursor.last_failure.as_ref();
     // The list shows a failure immediately, but notifiers wait, because most failures pass.
     let condition = lasting.or_else(|| (state == SinkState::Waiting).then_some(Condition::Failing));
     let mut ending = Problem::new(ProblemKind::SINKS, String::new()).about(format!("{id}/"));
@@ -182,8 +182,8 @@ fn tenant_problems(sample: &SinkSample) -> Vec<TenantProblem> {
         let mut problem = Problem::diagnosed(ProblemKind::SINKS, diagnosis).about(subject);
         let headline = if state == SinkState::Refusing { Condition::Failing } else { condition };
         problem.details.title = Some(format!("Sink {name} ({org}) {}", headline.predicate()));
-        let has_letters = state == SinkState::Refusing || cursor.letters.is_some();
-        let tab = if has_letters { "/dead-letters" } else { "" };
+        let has_dead_letters = state == SinkState::Refusing || cursor.letters.is_some();
+        let tab = if has_dead_letters { "/dead-letters" } else { "" };
         problem.details.page = Some(format!("/orgs/{org}/sinks/{id}{tab}"));
         problem.details.since =
             sink.halt.map(|halt| halt.since).or_else(|| failure.map(|failure| failure.since));
@@ -221,9 +221,9 @@ mod tests {
 
     #[test]
     fn failing_sink_is_reported_long_before_it_is_disabled() {
-        let trouble =
+        let last_failure =
             DeliveryFailure { since: 1, status: None, reason: "down".into(), next_try_at: 2 };
-        let cursor = Cursor { trouble: Some(trouble), ..Cursor::default() };
+        let cursor = Cursor { last_failure: Some(last_failure), ..Cursor::default() };
         let at = |now_ms| {
             problem(
                 [(SinkState::Waiting, &cursor, false), (SinkState::Paused, &cursor, false)]

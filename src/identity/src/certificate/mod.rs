@@ -92,7 +92,7 @@ impl Checker {
     /// given the returned references.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the reason, or [`Error::Unavailable`] if too many imports are in progress.
+    /// [`Error::Rejected`] with the reason, or [`Error::Unavailable`] if too many imports are in progress.
     pub async fn import_crls(
         &self,
         chunks: mpsc::Receiver<Vec<u8>>,
@@ -105,7 +105,7 @@ impl Checker {
     /// Verifies a certificate and returns its identity. `chain` starts with the leaf certificate.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the reason, or [`Error::Unavailable`] if the revocation status can't be determined.
+    /// [`Error::Rejected`] with the reason, or [`Error::Unavailable`] if the revocation status can't be determined.
     pub async fn verify(
         &self,
         chain: &[CertificateDer<'static>],
@@ -164,7 +164,7 @@ impl Checker {
 /// Parses the certificates in a PEM string, preserving their order.
 ///
 /// # Errors
-/// [`Error::Refused`] if there is no certificate, or a malformed one.
+/// [`Error::Rejected`] if there is no certificate, or a malformed one.
 pub fn read_chain(pem: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
     let chain = x509::read_pem(pem, "CERTIFICATE").map_err(rejected)?;
     if chain.is_empty() {
@@ -174,5 +174,5 @@ pub fn read_chain(pem: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
 }
 
 fn rejected(why: impl std::fmt::Display) -> Error {
-    Error::Refused(format!("the certificate was rejected: {why}"))
+    Error::Rejected(format!("the certificate was rejected: {why}"))
 }

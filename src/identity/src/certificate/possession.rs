@@ -16,7 +16,7 @@ use crate::Error;
 /// Checks that the certificate's key signed `statement`: RSA (PKCS #1 or PSS) or ECDSA (DER) with SHA-2, or Ed25519.
 ///
 /// # Errors
-/// [`Error::Refused`] quotes the statement that must be signed.
+/// [`Error::Rejected`] quotes the statement that must be signed.
 pub fn check_possession(
     certificate: &CertificateDer<'_>,
     statement: &str,

@@ -41,7 +41,7 @@ impl Checker {
             }
         }
         let why = "this is an ID token; send the access token that came with it";
-        Err(Error::Refused(why.to_owned()))
+        Err(Error::Rejected(why.to_owned()))
     }
 
     /// Introspects an opaque token at the provider (RFC 7662).
@@ -49,7 +49,7 @@ impl Checker {
         // A lenient provider might accept a re-encoded token, which would then count as a different credential.
         if token.matches('.').count() > 1 || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             let why = "the token is malformed or encrypted: send a signed or opaque one, exactly as it was issued";
-            return Err(Error::Refused(why.to_owned()));
+            return Err(Error::Rejected(why.to_owned()));
         }
         let metadata = &self.discovery.current().await?.metadata;
         let claims = self.introspected(metadata, token, "is not a signed JWT").await?;
@@ -71,7 +71,7 @@ impl Checker {
     ) -> Result<VerifiedClaims, Error> {
         if !token.names_issuer(&self.settings) {
             let why = format!("the token's issuer is not {}", self.settings.issuer_url);
-            return Err(Error::Refused(why));
+            return Err(Error::Rejected(why));
         }
         let encoded = token.encoded();
         let problem = "is signed with a key that the provider doesn't publish";
@@ -102,7 +102,7 @@ impl Checker {
         problem: &str,
     ) -> Result<Claims, Error> {
         let url = endpoint(metadata.introspection_endpoint.as_deref(), "introspection")
-            .map_err(|why| Error::Refused(format!("the token {problem}, and {why}")))?;
+            .map_err(|why| Error::Rejected(format!("the token {problem}, and {why}")))?;
         let (client, transport) =
             self.authenticated(self.method(metadata), metadata, url, Expected::Introspection)?;
         let client = client.set_introspection_url(typed_url(IntrospectionUrl::new, url)?);
@@ -112,7 +112,7 @@ impl Checker {
             request.request_async(&transport).await.map_err(|error| transport.error(error))?;
         if !response.active() || response.token_type() != Some(&CoreTokenType::Bearer) {
             let why = "the provider reports that this is not an active access token: get a new one";
-            return Err(Error::Refused(why.to_owned()));
+            return Err(Error::Rejected(why.to_owned()));
         }
         let mut claims = response.extra_fields().original.clone();
         // These claims are optional. Subject and audience default to the client to which the token

@@ -32,17 +32,17 @@ pub(super) fn check(claims: &Claims, settings: &Settings, now_ms: u64) -> Result
     let Some(max_age_s) = settings.max_age_s else { return Ok(()) };
     let Some(seconds) = claims.get("auth_time").and_then(Value::as_f64) else {
         let why = "max_age_s is set, but the token has no sign-in time: configure the provider to send `auth_time`";
-        return Err(Error::Refused(why.to_owned()));
+        return Err(Error::Rejected(why.to_owned()));
     };
     let at_ms = (seconds * 1000.0) as u64;
     let skew_ms = settings.clock_skew_ms();
     if at_ms.saturating_sub(now_ms) > skew_ms {
         let why = "the token's `auth_time` is in the future: check the provider and gateway clocks";
-        return Err(Error::Refused(why.to_owned()));
+        return Err(Error::Rejected(why.to_owned()));
     }
     let age_ms = now_ms.saturating_sub(at_ms);
     if age_ms > max_age_s.saturating_mul(1000).saturating_add(skew_ms) {
-        return Err(Error::Refused(format!(
+        return Err(Error::Rejected(format!(
             "the user authenticated {} s ago, but the limit is {max_age_s} s: sign in at the provider again",
             age_ms / 1000
         )));
@@ -65,7 +65,7 @@ fn check_methods(claims: &Claims, settings: &Settings, is_mandatory: bool) -> Re
             continue;
         }
         let found = if found.is_empty() { "missing".to_owned() } else { quoted(&found.join(" ")) };
-        return Err(Error::Refused(format!(
+        return Err(Error::Rejected(format!(
             "stronger authentication is required: the token's `{}` is {found}, but must be {}; sign in again \
              with multi-factor authentication",
             names[0],

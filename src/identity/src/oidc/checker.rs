@@ -52,7 +52,7 @@ impl Checker {
             [subject_claim, "sid"].map(|name| text(&claims, name).map(str::to_owned));
         let is_logout = claims.get("events").is_some_and(|events| events[LOGOUT_EVENT].is_object());
         if !is_logout || claims.contains_key("nonce") || (subject.is_none() && session.is_none()) {
-            return Err(Error::Refused(format!(
+            return Err(Error::Rejected(format!(
                 "a logout token must have the logout event, `{subject_claim}` or `sid`, and no nonce"
             )));
         }
@@ -75,7 +75,7 @@ impl Checker {
             let fresh = self.discovery.fetched_since(requested_at, Some(&cached)).await?;
             if !is_signed(token.clone(), algorithm, fresh).await {
                 let why = "the token's signature doesn't match any of the provider's keys";
-                return Err(Error::Refused(why.to_owned()));
+                return Err(Error::Rejected(why.to_owned()));
             }
         }
         let Token { claims, signed, .. } = Arc::unwrap_or_clone(token);

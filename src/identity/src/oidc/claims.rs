@@ -50,7 +50,7 @@ impl VerifiedClaims {
         if !(settings.is_issuer(issuer) || (audience == Audience::Api && issues_access_tokens())) {
             let why =
                 format!("the token's issuer is {}, not {}", quoted(issuer), settings.issuer_url);
-            return Err(Error::Refused(why));
+            return Err(Error::Rejected(why));
         }
         let is_accepted = |named| settings.accepts_audience(named);
         if audience == Audience::Api && !texts(claims.get("aud")).any(is_accepted) {
@@ -91,7 +91,7 @@ impl VerifiedClaims {
         if !self.is_about_subject(&info) {
             let why =
                 "the provider's UserInfo endpoint returned a different subject than the ID token";
-            return Err(Error::Refused(why.to_owned()));
+            return Err(Error::Rejected(why.to_owned()));
         }
         // `email_verified` applies to the accompanying address, so both must come from the same source.
         let ignored = if has_verified_email(&info) { &mut self.claims } else { &mut info };
@@ -105,7 +105,7 @@ impl VerifiedClaims {
     /// Returns the identity that the claims describe.
     pub(super) fn into_identity(self, settings: &Settings) -> Result<Identity, Error> {
         let Self { mut claims, proof_hash, valid_until_ms, fallback_name_claim } = self;
-        let reject = |why: &str| Err(Error::Refused(why.to_owned()));
+        let reject = |why: &str| Err(Error::Rejected(why.to_owned()));
         if claims.contains_key("events") {
             return reject(
                 "the token reports an event, such as a logout, and can't be used to authenticate",
@@ -146,7 +146,7 @@ impl VerifiedClaims {
 }
 
 pub(super) fn wrong_audience(claims: &Claims, expected: &str) -> Error {
-    Error::Refused(format!(
+    Error::Rejected(format!(
         "the token's audience is {}: configure the provider to add {expected} to `aud`",
         quoted(&texts(claims.get("aud")).collect::<Vec<_>>().join(", ")),
     ))
@@ -157,21 +157,21 @@ fn check_times(claims: &Claims, skew_ms: u64, now_ms: u64) -> Result<u64, Error>
     let time_ms = |name: &str| match claims.get(name).map(Value::as_f64) {
         None => Ok(None),
         Some(Some(seconds)) => Ok(Some((seconds * 1000.0) as u64)),
-        Some(None) => Err(Error::Refused(format!("the token's `{name}` is not a number"))),
+        Some(None) => Err(Error::Rejected(format!("the token's `{name}` is not a number"))),
     };
     let Some(end_ms) = time_ms("exp")? else {
-        return Err(Error::Refused("the token has no expiration time (`exp`)".to_owned()));
+        return Err(Error::Rejected("the token has no expiration time (`exp`)".to_owned()));
     };
     let valid_until_ms = end_ms.saturating_add(skew_ms);
     if now_ms >= valid_until_ms {
-        return Err(Error::Refused(format!(
+        return Err(Error::Rejected(format!(
             "the token expired {} s ago: get a new one, or check the provider and gateway clocks",
             (now_ms - end_ms) / 1000
         )));
     }
     let early_ms = time_ms("nbf")?.max(time_ms("iat")?).unwrap_or(0).saturating_sub(now_ms);
     if early_ms > skew_ms {
-        return Err(Error::Refused(format!(
+        return Err(Error::Rejected(format!(
             "the token becomes valid in {} s: check the provider and gateway clocks",
             early_ms / 1000
         )));

@@ -56,7 +56,7 @@ impl Checker {
     async fn check_client(&self, metadata: &Metadata, redirect_uri: &str) -> Finding {
         let credential = if self.method(metadata) == Method::Assertion { "key" } else { "secret" };
         match self.redeem(metadata, "peat-gateway-check", redirect_uri, [0; 32]).await {
-            Err(Error::Refused(_)) => Finding::passed(format!(
+            Err(Error::Rejected(_)) => Finding::passed(format!(
                 "the provider did not reject the client ID and {credential}; the client must allow the redirect URI {redirect_uri}"
             )),
             Err(error) => Finding::failed(error.to_string()),

@@ -49,7 +49,7 @@ impl Checker {
         now_ms: u64,
     ) -> Result<(Identity, Tokens), Error> {
         if let Some(other) = issuer.filter(|issuer| !self.settings.is_issuer(issuer)) {
-            return Err(Error::Refused(format!(
+            return Err(Error::Rejected(format!(
                 "the response is from another issuer, {}",
                 quoted(other)
             )));

@@ -27,7 +27,7 @@ impl Checker {
         now_ms: u64,
     ) -> Result<VerifiedClaims, Error> {
         let token = Token::read(token).ok_or_else(|| {
-            Error::Refused("the provider's token is missing or is not a signed JWT".to_owned())
+            Error::Rejected("the provider's token is missing or is not a signed JWT".to_owned())
         })?;
         let checked = self.checked(token, Audience::Client, now_ms).await?;
         let client = bare_client(&self.settings)?;
@@ -48,13 +48,13 @@ impl Checker {
                 wrong_audience(&checked.claims, &self.settings.client_id)
             }
             ClaimsVerificationError::InvalidNonce(_) => {
-                Error::Refused("the ID token's nonce belongs to another sign-in".to_owned())
+                Error::Rejected("the ID token's nonce belongs to another sign-in".to_owned())
             }
-            other => Error::Refused(format!("the provider's token is invalid: {other}")),
+            other => Error::Rejected(format!("the provider's token is invalid: {other}")),
         })?;
         if claims.authorized_party().is_some_and(|party| party != client.client_id()) {
             let why = "the token was issued to another client (`azp`)";
-            return Err(Error::Refused(why.to_owned()));
+            return Err(Error::Rejected(why.to_owned()));
         }
         Ok(checked)
     }
@@ -77,5 +77,5 @@ fn protocol_claims(checked: &VerifiedClaims) -> Result<CoreIdToken, Error> {
     let [header, payload] =
         [json!({"alg": "none"}), payload].map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
     let token = format!("{header}.{payload}.").parse();
-    token.map_err(|error| Error::Refused(format!("the provider's token is malformed: {error}")))
+    token.map_err(|error| Error::Rejected(format!("the provider's token is malformed: {error}")))
 }

@@ -32,7 +32,7 @@ impl Algorithm {
     pub(super) fn of(token: &Token) -> Result<Self, Error> {
         if token.header.contains_key("crit") {
             let why = "the token requires extensions (`crit`) that the gateway doesn't support";
-            return Err(Error::Refused(why.to_owned()));
+            return Err(Error::Rejected(why.to_owned()));
         }
         Ok(match text(&token.header, "alg").unwrap_or_default() {
             "RS256" => Self::Rsa(RsaPadding::Pkcs1, Hash::Sha256),
@@ -45,7 +45,7 @@ impl Algorithm {
             "ES384" => Self::Curve(AlgorithmFamily::Ec, Curve::P384),
             "EdDSA" | "Ed25519" => Self::Curve(AlgorithmFamily::Ed, Curve::Ed25519),
             other => {
-                return Err(Error::Refused(format!(
+                return Err(Error::Rejected(format!(
                     "the token's algorithm {} is not accepted: configure the provider to sign with RS256, PS256, ES256 or EdDSA",
                     quoted(other)
                 )));

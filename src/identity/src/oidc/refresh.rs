@@ -35,7 +35,7 @@ impl Checker {
     /// Redeems a refresh token. The caller must compare the new identity's subject with the session's.
     ///
     /// # Errors
-    /// `Refused` if the provider no longer honors the token. Other errors leave the user's status unknown.
+    /// `Rejected` if the provider no longer honors the token. Other errors leave the user's status unknown.
     pub async fn refresh(&self, refresh_token: &str, now_ms: u64) -> Result<Refreshed, Error> {
         let metadata = &self.discovery.current().await?.metadata;
         let (client, transport) = self.token_client(self.method(metadata), metadata)?;
@@ -58,7 +58,7 @@ impl Checker {
                 | "access_denied"
                 | "login_required"
                 | "interaction_required"
-                | "consent_required" => Error::Refused(why),
+                | "consent_required" => Error::Rejected(why),
                 "invalid_client" | "unauthorized_client" | "unsupported_grant_type" => {
                     Error::Misconfigured(why)
                 }

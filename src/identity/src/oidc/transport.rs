@@ -79,7 +79,7 @@ impl From<RequestError> for Error {
                 "the provider rejected the gateway with {error}: check client_id, client_secret and the client's flows"
             ))
         } else {
-            Self::Refused(format!("the provider returned {error}; its log has the details"))
+            Self::Rejected(format!("the provider returned {error}; its log has the details"))
         }
     }
 }

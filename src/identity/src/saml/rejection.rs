@@ -51,6 +51,6 @@ impl From<AssertionError> for Rejection {
 
 impl From<Rejection> for Error {
     fn from(why: Rejection) -> Self {
-        Self::Refused(format!("the SAML response was rejected: {why}"))
+        Self::Rejected(format!("the SAML response was rejected: {why}"))
     }
 }

@@ -22,7 +22,7 @@ impl Checker {
     /// Verifies the `SAMLResponse` form field as the response to the given request. CPU-bound.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the reason.
+    /// [`Error::Rejected`] with the reason.
     pub fn finish(
         &self,
         saml_response: &str,
@@ -35,7 +35,7 @@ impl Checker {
     /// Verifies a `Response` or bare `Assertion`, in base64 or base64url, that a device presents. CPU-bound.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the reason.
+    /// [`Error::Rejected`] with the reason.
     pub fn verify(&self, proof: &str, now_ms: u64) -> Result<Identity, Error> {
         Ok(self.read(proof, None, now_ms)?)
     }

@@ -67,7 +67,7 @@ async fn chain_time_purpose_and_policy_must_all_be_valid() {
     assert_eq!(namesake.requests(), 0, "an untrusted certificate's URLs must not be fetched");
     assert_error_contains(
         verify(&strict, &(authority.issue("bob", "ann", &card) + &ann), 0).await,
-        "Refused",
+        "Rejected",
     );
     for (right, wrong, words) in [
         ("clientAuth", "serverAuth", "purpose"),
@@ -117,7 +117,7 @@ async fn a_disconnected_site_uses_cached_responses_until_the_grace_period_expire
     verify(&site, &ann, MINUTE_MS).await.unwrap();
     assert_eq!(authority.requests(), 2);
     authority.revoke("bob");
-    assert_error_contains(verify(&site, &bob, 6 * MINUTE_MS).await, "Refused");
+    assert_error_contains(verify(&site, &bob, 6 * MINUTE_MS).await, "Rejected");
 
     authority.respond(None);
     for _ in 0..3 {
@@ -125,7 +125,7 @@ async fn a_disconnected_site_uses_cached_responses_until_the_grace_period_expire
     }
     assert_eq!(authority.requests(), 4, "a down responder must not be queried on every request");
     assert_error_contains(verify(&site, &ann, 4 * DAY_MS).await, "Unavailable");
-    assert_error_contains(verify(&site, &bob, 4 * DAY_MS).await, "Refused");
+    assert_error_contains(verify(&site, &bob, 4 * DAY_MS).await, "Rejected");
     assert_error_contains(verify(&site, &new, 0).await, "Unavailable");
     once(&authority, json!({"revocation": "best_effort"}), &new).await.unwrap();
     authority.respond(Some(BY_ROOT));

@@ -139,7 +139,7 @@ fn wrapped_signatures_are_rejected() {
             ("changed after signing", response(&with(&forged, &signature))),
         ] {
             let result = finish(&provider, &xml);
-            assert!(matches!(result, Err(Error::Refused(_))), "{form}, {id}: {result:?}");
+            assert!(matches!(result, Err(Error::Rejected(_))), "{form}, {id}: {result:?}");
         }
     }
     let two_ids = signed.replace(" ID=", r#" saml:ID="_other" ID="#);

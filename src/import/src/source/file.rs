@@ -44,7 +44,7 @@ pub(super) fn read(path: &Path) -> Result<Store, Failure> {
         || matches!(ranges.try_lock_shared_range(Unbounded, Unbounded), Ok(false))
     {
         return Err(failure(
-            Exit::Refused,
+            Exit::Rejected,
             "the old gateway still has it open; stop that gateway, then run the import again",
         ));
     }

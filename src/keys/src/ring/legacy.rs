@@ -16,7 +16,7 @@ impl Keyring {
     /// [`Keyring::open`] never falls back to this format.
     ///
     /// # Errors
-    /// `Refused` for anything other than a version 1 envelope encrypted with one of this keyring's keys.
+    /// `Rejected` for anything other than a version 1 envelope encrypted with one of this keyring's keys.
     /// `Unavailable` if its provider is unreachable.
     pub async fn open_v1(
         &self,
@@ -25,7 +25,7 @@ impl Keyring {
     ) -> Result<Zeroizing<Vec<u8>>, KeyError> {
         let kind = "version 1 secret";
         let record = record.to_owned();
-        let decrypt_error = |reason| KeyError::Refused { kind, record: record.clone(), reason };
+        let decrypt_error = |reason| KeyError::Rejected { kind, record: record.clone(), reason };
         let parsed =
             EnvelopeV1::parse(envelope).map_err(|fault| decrypt_error(fault.to_string()))?;
         let provider = parsed.provider();
@@ -45,8 +45,8 @@ impl Keyring {
                     failure = KeyError::Unavailable(reason);
                 }
                 // An unavailable provider may have the right key, so keep its error.
-                Err(ProviderError::Refused(_)) if matches!(failure, KeyError::Unavailable(_)) => {}
-                Err(ProviderError::Refused(reason)) => failure = decrypt_error(reason),
+                Err(ProviderError::Rejected(_)) if matches!(failure, KeyError::Unavailable(_)) => {}
+                Err(ProviderError::Rejected(reason)) => failure = decrypt_error(reason),
             }
         }
         Err(failure)

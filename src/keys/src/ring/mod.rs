@@ -308,7 +308,7 @@ impl Keyring {
             ProviderError::Unavailable(reason) | ProviderError::Denied(reason) => {
                 KeyError::Unavailable(reason)
             }
-            ProviderError::Refused(reason) => decrypt_error(binding, reason),
+            ProviderError::Rejected(reason) => decrypt_error(binding, reason),
         }
     }
 
@@ -334,7 +334,7 @@ pub fn sealed_with(envelope: &[u8]) -> Option<String> {
 }
 
 fn decrypt_error(binding: &Binding<'_>, reason: String) -> KeyError {
-    KeyError::Refused { kind: binding.kind.name(), record: binding.record.to_owned(), reason }
+    KeyError::Rejected { kind: binding.kind.name(), record: binding.record.to_owned(), reason }
 }
 
 impl fmt::Debug for Keyring {

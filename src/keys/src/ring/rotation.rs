@@ -18,7 +18,7 @@ impl Keyring {
     pub async fn rotate(&self, name: &str) -> Result<(), KeyError> {
         self.named(name)?.rotate().await.map_err(|error| match error {
             ProviderError::Unavailable(reason)
-            | ProviderError::Refused(reason)
+            | ProviderError::Rejected(reason)
             | ProviderError::Denied(reason) => KeyError::Unavailable(reason),
         })
     }

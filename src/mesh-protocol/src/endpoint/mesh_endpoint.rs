@@ -275,7 +275,7 @@ pub(crate) fn close_on_error(
         if started.elapsed() >= PEER_TIMEOUT_MIN {
             return Err(LinkError::TooSlow);
         }
-        return Err(LinkError::Refused {
+        return Err(LinkError::Rejected {
             code: close.error_code.into_inner(),
             reason: String::from_utf8_lossy(&close.reason).into_owned(),
         });

@@ -71,7 +71,7 @@ pub struct NodeConfig {
     /// Limits on how fast the device starts syncs.
     pub pacing: Pacing,
     /// Whether the device tolerates peer failures, or imitates a released library version.
-    pub habits: PeerProfile,
+    pub peer_profile: PeerProfile,
     /// How a write affects a document's history.
     pub history: History,
     /// Whether a write re-creates a document that has a tombstone, instead of failing. The device
@@ -105,7 +105,7 @@ impl NodeConfig {
             certified: None,
             collections: Collections::default(),
             pacing: Pacing::Stock,
-            habits: PeerProfile::default(),
+            peer_profile: PeerProfile::default(),
             history: History::default(),
             writes_after_tombstone: false,
             batched: false,

@@ -36,7 +36,7 @@ impl LinkFailure {
     fn of_error(error: &LinkError) -> Self {
         let known = match error {
             LinkError::Unreachable { .. } => Some(Self::Unreachable),
-            LinkError::Refused { code, .. } => Self::of_close_code(*code),
+            LinkError::Rejected { code, .. } => Self::of_close_code(*code),
             LinkError::Handshake(
                 HandshakeError::Rejected | HandshakeError::WrongFormation { .. },
             ) => Some(Self::NotAMember),

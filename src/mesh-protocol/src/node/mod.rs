@@ -270,7 +270,7 @@ impl MeshNode {
         loop {
             let limits = self
                 .config
-                .habits
+                .peer_profile
                 .transport()
                 .unwrap_or_else(|| crate::transport::of_member().build());
             match MeshEndpoint::bind_with(self.secret.clone(), self.address, limits).await {
@@ -305,7 +305,7 @@ async fn keep_links(
     key: FormationKey,
     config: Arc<NodeConfig>,
 ) {
-    match config.habits {
+    match config.peer_profile {
         PeerProfile::Gentle => connections::run(node, endpoint, key, config).await,
         PeerProfile::PeatMesh(profile) => {
             released::run_library(node, endpoint, key, config, profile).await;

@@ -48,11 +48,11 @@ pub(super) struct Replica {
 
 impl Replica {
     pub(super) fn new(config: &NodeConfig) -> Self {
-        let events_max = if config.habits == PeerProfile::Gentle { 1 } else { EVENTS_MAX };
+        let events_max = if config.peer_profile == PeerProfile::Gentle { 1 } else { EVENTS_MAX };
         Self {
             node_name: config.node_name.clone(),
             collections: config.collections.clone(),
-            profile: config.habits,
+            profile: config.peer_profile,
             history: config.history,
             writes_after_tombstone: config.writes_after_tombstone,
             pacing: config.pacing,
@@ -60,7 +60,7 @@ impl Replica {
             documents: BTreeMap::new(),
             tombstones: BTreeMap::new(),
             sessions: BTreeMap::new(),
-            peers: Peers::new(config.pacing, config.habits.failures_max()),
+            peers: Peers::new(config.pacing, config.peer_profile.failures_max()),
             events: broadcast::Sender::new(events_max),
             acknowledged: HashMap::new(),
             unsaved: BTreeSet::new(),

@@ -288,7 +288,7 @@ async fn device_that_requires_certificates_syncs_only_with_the_certified_key() {
     let derived = endpoint("unit-1").await;
     let error =
         derived.connect(&strict.address(), &formation_key(), Dialect::Versioned).await.unwrap_err();
-    let LinkError::Refused { code, reason } = error else { panic!("{error:?}") };
+    let LinkError::Rejected { code, reason } = error else { panic!("{error:?}") };
     assert_eq!(code, u64::from(CLOSE_CERTIFICATE_REQUIRED));
     assert_eq!(reason, "certificate required");
     assert_eq!(strict.connected_peers(), [certified.id()]);

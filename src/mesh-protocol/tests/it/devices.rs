@@ -23,7 +23,7 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn settings(peers: &[&Endpoint], profile: PeatProtocol) -> NodeConfig {
     let mut settings = config("device");
-    settings.habits = PeerProfile::PeatProtocol(profile);
+    settings.peer_profile = PeerProfile::PeatProtocol(profile);
     settings.peers = peers.iter().map(|peer| raw::address(peer)).collect();
     settings
 }
@@ -72,7 +72,7 @@ async fn peat_protocol_device_syncs_with_a_gentle_device() {
     // The peat-protocol device has to dial, because a gentle device doesn't dial in its dialect.
     let (first, second) = pair(|config| {
         if config.node_name == "node-b" {
-            config.habits = PeerProfile::PeatProtocol(PeatProtocol::default());
+            config.peer_profile = PeerProfile::PeatProtocol(PeatProtocol::default());
         }
     })
     .await;

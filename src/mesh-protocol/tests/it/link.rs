@@ -137,7 +137,7 @@ async fn failed_handshake(theirs: FormationKey) -> (LinkError, LinkError) {
 async fn wrong_secret_is_rejected_with_close_code_1() {
     let (dialed, accepted) = failed_handshake(key("acme", 2)).await;
     match dialed {
-        LinkError::Refused { code, reason } => {
+        LinkError::Rejected { code, reason } => {
             assert_eq!(code, u64::from(CLOSE_AUTH_FAILED));
             assert_eq!(reason, "formation auth failed");
         }

@@ -22,7 +22,7 @@ async fn keyless(change: impl FnOnce(&mut PeatMesh)) -> MeshNode {
     let mut profile = PeatMesh { dialect: Dialect::Keyless, ..PeatMesh::default() };
     change(&mut profile);
     let mut config = config("node-a");
-    config.habits = PeerProfile::PeatMesh(profile);
+    config.peer_profile = PeerProfile::PeatMesh(profile);
     config.pacing = Pacing::Unlimited;
     MeshNode::start(config).await.unwrap()
 }
@@ -39,7 +39,7 @@ async fn peat_mesh_devices_sync_with_each_other_and_with_gentle_devices() {
     {
         let (first, second) = pair(|config| {
             config.pacing = Pacing::Unlimited;
-            config.habits = profile[usize::from(config.node_name == "node-b")];
+            config.peer_profile = profile[usize::from(config.node_name == "node-b")];
         })
         .await;
         for number in 0..3 {
@@ -245,7 +245,7 @@ async fn each_accepts_its_own_dialect_only() {
         if theirs == Dialect::Unversioned {
             // The device reads the version byte as part of a length.
             let error = connect_with(Dialect::Versioned).await.unwrap_err();
-            let is_rejected = matches!(error, LinkError::Refused { code, .. } if code == u64::from(CLOSE_AUTH_FAILED));
+            let is_rejected = matches!(error, LinkError::Rejected { code, .. } if code == u64::from(CLOSE_AUTH_FAILED));
             assert!(is_rejected, "{error:?}");
         }
     }
@@ -257,7 +257,7 @@ async fn unversioned_device_dials_and_sends_nothing() {
     let mut acceptor = member.acceptor(raw::key());
     let mut config = config("node-a");
     let profile = PeatMesh { dialect: Dialect::Unversioned, ..PeatMesh::default() };
-    config.habits = PeerProfile::PeatMesh(profile);
+    config.peer_profile = PeerProfile::PeatMesh(profile);
     config.peers = vec![PeerAddress { id: member.id(), sockets: member.local_addrs() }];
     let node = MeshNode::start(config).await.unwrap();
     let error = timeout(Duration::from_secs(30), acceptor.accept()).await.unwrap().unwrap();

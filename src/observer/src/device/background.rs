@@ -31,8 +31,8 @@ impl BackgroundTime {
 
     /// Charges the time of a background request. One that brings updates in a quarter of its entries is catching up,
     /// and is free.
-    pub(super) fn charge(&mut self, time: Duration, entries: u64, news: u64, is_local: bool) {
-        let wasted = entries.max(1).saturating_sub(4 * news);
+    pub(super) fn charge(&mut self, time: Duration, entries: u64, update: u64, is_local: bool) {
+        let wasted = entries.max(1).saturating_sub(4 * update);
         let debt = if is_local { &mut self.local_debt } else { &mut self.debt };
         *debt += time.mul_f64(wasted as f64 / entries.max(1) as f64);
     }
@@ -46,12 +46,12 @@ mod tests {
 
     #[test]
     fn background_work_gets_a_tenth_of_the_time_unless_it_finds_updates() {
-        for (news, expected) in [(0, 100..=104), (5, 1000..=1000)] {
+        for (update, expected) in [(0, 100..=104), (5, 1000..=1000)] {
             let mut time = BackgroundTime::default();
             let mut used = 0;
             for _ in 0..1000 {
                 if time.is_available(false) {
-                    time.charge(SECOND, 20, news, false);
+                    time.charge(SECOND, 20, update, false);
                     used += 1;
                 }
                 time.earn(SECOND);

@@ -25,7 +25,7 @@ struct Round {
     /// All other messages: responses, polls and echoes.
     others: u64,
     /// Messages that brought or announced something new, including responses.
-    news: u64,
+    update: u64,
     /// Pushes that continue a [rhythm](super::rhythm), even if another device was the first with their versions.
     periodic: u64,
 }
@@ -35,14 +35,14 @@ struct Round {
 struct Run {
     /// Those that have used up the device's limit.
     pushes: u64,
-    news: u64,
+    update: u64,
 }
 
 impl Add for Run {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
-        Self { pushes: self.pushes + other.pushes, news: self.news + other.news }
+        Self { pushes: self.pushes + other.pushes, update: self.update + other.update }
     }
 }
 
@@ -108,7 +108,7 @@ impl Bursts {
         self.round.periodic += u64::from(timing == Timing::Periodic);
         self.round.changes += u64::from(is_change);
         self.round.others += u64::from(!is_change);
-        self.round.news += u64::from(is_news);
+        self.round.update += u64::from(is_news);
         if !is_response {
             self.pushed_at = now;
         }
@@ -137,13 +137,13 @@ impl Bursts {
         self.last_pushes = pushes;
         let is_spread = is_busy && (pushes > 0 || self.is_bursting);
         self.is_bursting = is_rapid || is_spread;
-        let latest = Run { pushes, news: round.news };
+        let latest = Run { pushes, update: round.update };
         let run = self.run + latest;
         self.run = if self.is_bursting { run } else { latest };
         // A device that keeps writing below its limit drops nothing, so a long run counts only once it has ended.
         let has_overflowed =
             pushes >= BURST_PUSHES || (run.pushes >= BURST_PUSHES && !self.is_bursting);
-        let limit = if has_overflowed && run.news >= BULK_CHANGES_MIN {
+        let limit = if has_overflowed && run.update >= BULK_CHANGES_MIN {
             Limit::Exceeded
         } else if run.pushes >= BURST_PUSHES {
             Limit::Strained
@@ -168,7 +168,7 @@ impl Bursts {
 
     /// Whether that burst includes writes, whose rest is lost if the link is.
     pub(super) fn is_writing(&self) -> bool {
-        self.is_bursting && self.run.news > 0
+        self.is_bursting && self.run.update > 0
     }
 
     /// Whether the device pushed nothing in the last round.

@@ -75,7 +75,7 @@ struct Flight {
     progress_at: Instant,
     /// The listed documents, and how many of them were new or updated.
     listed: u64,
-    news: u64,
+    update: u64,
 }
 
 impl Flight {
@@ -87,7 +87,7 @@ impl Flight {
 
     fn charge(&self, background: &mut BackgroundTime, meter: &Meter, now: Instant) {
         if self.is_background {
-            background.charge(self.cost(meter, now), self.listed, self.news, meter.is_local());
+            background.charge(self.cost(meter, now), self.listed, self.update, meter.is_local());
         }
     }
 }
@@ -218,10 +218,10 @@ impl Checker {
         self.ignores_fingerprints &= undelivered == 0;
         if !is_listing_all {
             undelivered.saturating_sub(page_remainder)
-        } else if 2 * flight.news >= flight.listed {
+        } else if 2 * flight.update >= flight.listed {
             undelivered
         } else {
-            (undelivered * flight.news).div_ceil(flight.listed)
+            (undelivered * flight.update).div_ceil(flight.listed)
         }
     }
 
@@ -308,7 +308,7 @@ impl Checker {
     pub(super) fn record_listed(&mut self, is_news: bool, now: Instant) {
         if let Some(flight) = &mut self.flight {
             flight.listed += 1;
-            flight.news += u64::from(is_news);
+            flight.update += u64::from(is_news);
             flight.quiet_time = Duration::ZERO;
             flight.judged_at = now;
             flight.progress_at = now;
@@ -450,7 +450,7 @@ impl Checker {
             judged_at: now,
             progress_at: now,
             listed: 0,
-            news: 0,
+            update: 0,
         });
         Some((Action::Request(frame), bytes))
     }
@@ -473,7 +473,7 @@ mod tests {
             judged_at: sent_at,
             progress_at: sent_at,
             listed: 1,
-            news: 0,
+            update: 0,
         };
         let cost = |seconds| flight.cost(&meter, sent_at + Duration::from_secs(seconds)).as_secs();
         assert_eq!([cost(1), cost(40)], [1, 3]);

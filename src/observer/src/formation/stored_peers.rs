@@ -185,7 +185,7 @@ impl<J: Journal> PeerWriter<J> {
         let fence = journal.fence();
         let org_id = org.clone();
         let app_id = self.app.clone();
-        let command = Command::RememberPeers(RecordPeers { fence, org_id, app_id, peers });
+        let command = Command::RecordPeers(RecordPeers { fence, org_id, app_id, peers });
         self.proposer.propose(&command).await?;
         let reports: Vec<_> =
             devices.iter().filter_map(|(key, one)| Some((*key, one.report.clone()?))).collect();

@@ -143,7 +143,7 @@ pub(super) async fn propose<J: Journal>(
     command: Command,
 ) -> Result<(), MaintenanceError> {
     match proposer.propose(&command).await? {
-        Outcome::Refused(rejection) => Err(rejection.into()),
+        Outcome::Rejected(rejection) => Err(rejection.into()),
         _ => Ok(()),
     }
 }

@@ -303,12 +303,12 @@ impl<J: Journal> Pipeline<J> {
         });
         // Combined, the items may be too large to ever fit in a small quota.
         match self.proposer.propose_with_retries(&command, items.len() > 1).await? {
-            Outcome::Refused(rejection) => Ok(Err(rejection)),
+            Outcome::Rejected(rejection) => Ok(Err(rejection)),
             Outcome::Appended { known, .. } => {
                 let known = u64::from(known);
                 let metrics = &self.proposer.metrics;
                 metrics.changes_known.inc_by(known);
-                metrics.changes_journalled.inc_by((count as u64).saturating_sub(known));
+                metrics.changes_journaled.inc_by((count as u64).saturating_sub(known));
                 Ok(Ok(()))
             }
             other => Err(RestartRequired::UnexpectedOutcome(Box::new(other))),

@@ -93,7 +93,7 @@ impl<J: Journal> Proposer<J> {
                 part: parts,
                 bytes: chunk.to_vec(),
             });
-            if let Outcome::Refused(rejection) = self.propose(&command).await? {
+            if let Outcome::Rejected(rejection) = self.propose(&command).await? {
                 return Ok(Err(rejection));
             }
             parts += 1;
@@ -126,19 +126,19 @@ impl<J: Journal> Proposer<J> {
         };
         loop {
             match self.journal.propose(command.clone()).await {
-                Ok(Outcome::Refused(rejection)) if rejection.kind == RejectionKind::Fenced => {
+                Ok(Outcome::Rejected(rejection)) if rejection.kind == RejectionKind::Fenced => {
                     return Err(RestartRequired::Fenced(Box::new(rejection)));
                 }
-                Ok(Outcome::Refused(rejection))
+                Ok(Outcome::Rejected(rejection))
                     if can_split && rejection.code == code::JOURNAL_FULL =>
                 {
                     return Ok(rejection.into());
                 }
-                Ok(Outcome::Refused(rejection)) if rejection.code == code::JOURNAL_FULL => {
+                Ok(Outcome::Rejected(rejection)) if rejection.code == code::JOURNAL_FULL => {
                     report_stall(&rejection.detail);
                 }
-                Ok(Outcome::Refused(rejection)) if rejection.kind == RejectionKind::Unavailable => {
-                }
+                Ok(Outcome::Rejected(rejection))
+                    if rejection.kind == RejectionKind::Unavailable => {}
                 Ok(outcome) => return Ok(outcome),
                 Err(ProposeError::NoSpace(_)) => report_stall("the cluster is out of disk space"),
                 Err(ProposeError::Unavailable(_) | ProposeError::Overloaded) => {}

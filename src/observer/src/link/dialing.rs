@@ -397,7 +397,7 @@ fn report_failure(context: &DialContext, id: EndpointId, target: &mut Target, er
         // The device may have been replaced by one of another kind.
         target.dialect = None;
     }
-    if matches!(error, LinkError::Refused { code, .. } if *code == u64::from(CLOSE_CERTIFICATE_REQUIRED))
+    if matches!(error, LinkError::Rejected { code, .. } if *code == u64::from(CLOSE_CERTIFICATE_REQUIRED))
     {
         context.certificate.request_issuance();
     }
@@ -443,7 +443,7 @@ async fn connect(
 fn suggests_other_dialect(error: &LinkError) -> bool {
     matches!(
         error,
-        LinkError::Refused { .. }
+        LinkError::Rejected { .. }
             | LinkError::Handshake(
                 HandshakeError::Timeout { .. }
                     | HandshakeError::Malformed { .. }

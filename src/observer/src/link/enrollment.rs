@@ -96,7 +96,7 @@ impl EnrollmentHandler {
             node_id: application.node_id.clone(),
             tier: Some(tier_from_wire(application.requested_tier)),
             token: Some(Zeroizing::new(token)).filter(|token| !token.is_empty()),
-            vouching: Default::default(),
+            provider_credentials: Default::default(),
             source: source.to_owned(),
             request_id: ulid::Ulid::generate().to_string(),
         };

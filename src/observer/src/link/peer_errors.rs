@@ -180,13 +180,13 @@ fn advice(error: &LinkError) -> Option<Advice> {
     Some(match error {
         LinkError::Handshake(HandshakeError::WrongFormation { .. }) => Advice::WRONG_FORMATION,
         LinkError::Handshake(HandshakeError::Rejected) => Advice::WRONG_SECRET,
-        LinkError::Refused { code, .. } if *code == u64::from(CLOSE_AUTH_FAILED) => {
+        LinkError::Rejected { code, .. } if *code == u64::from(CLOSE_AUTH_FAILED) => {
             Advice::WRONG_SECRET
         }
-        LinkError::Refused { code, .. } if *code == u64::from(CLOSE_CERTIFICATE_REQUIRED) => {
+        LinkError::Rejected { code, .. } if *code == u64::from(CLOSE_CERTIFICATE_REQUIRED) => {
             Advice::GATEWAY_CERTIFICATE_UNKNOWN
         }
-        LinkError::Refused { code, .. } if *code == u64::from(CLOSE_NOT_A_MEMBER) => {
+        LinkError::Rejected { code, .. } if *code == u64::from(CLOSE_NOT_A_MEMBER) => {
             Advice::GATEWAY_UNDISCOVERED
         }
         LinkError::Mute { .. } => Advice::WAITING_FOR_GATEWAY,

@@ -139,7 +139,7 @@ impl Gateway {
             node_id,
             tier: Some(record::Tier::Edge),
             token: Some(Zeroizing::new(token.to_owned())).filter(|token| !token.is_empty()),
-            vouching: Default::default(),
+            provider_credentials: Default::default(),
             source: address(device).ip().to_string(),
             request_id: "test".to_owned(),
         };

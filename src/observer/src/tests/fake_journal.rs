@@ -104,7 +104,7 @@ impl FakeJournal {
         ];
         for command in setup {
             let outcome = journal.apply(command);
-            assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+            assert!(!matches!(outcome, Outcome::Rejected(_)), "{outcome:?}");
         }
         journal
     }
@@ -242,7 +242,7 @@ impl Journal for FakeJournal {
                 stored.parts.insert((part.id, part.part), part.bytes.clone());
             }
             Command::CompactDocument(_) | Command::CheckpointDocument(_) => stored.compactions += 1,
-            Command::RememberPeers(remember) => stored.peers.extend_from_slice(&remember.peers),
+            Command::RecordPeers(remember) => stored.peers.extend_from_slice(&remember.peers),
             _ => {}
         }
         Ok(stored.apply(&Envelope::new(self.actor(), command)))

@@ -66,7 +66,7 @@ pub(super) fn node_state(bind: SocketAddr) -> NodeState {
         node_name: "gateway".into(),
         peers: Peers::default(),
         ports: Ports::default(),
-        troubles: PeerErrors::new(ProblemRegistry::default(), metrics.nodes_refused.clone()),
+        peer_errors: PeerErrors::new(ProblemRegistry::default(), metrics.nodes_refused.clone()),
         service: service(bind),
         metrics,
     })

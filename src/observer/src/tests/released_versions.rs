@@ -48,7 +48,7 @@ async fn wait(what: &str, mut condition: impl FnMut() -> bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backlog_larger_than_all_queues_arrives_and_its_progress_is_shown() {
-    let node = node("node-a", |config| config.habits = peat_mesh(Dialect::Versioned)).await;
+    let node = node("node-a", |config| config.peer_profile = peat_mesh(Dialect::Versioned)).await;
     put_all(&node, BACKLOG);
     let journal = FakeJournal::new();
     journal.set_mode(Mode::Blocks);
@@ -79,7 +79,7 @@ async fn write_that_a_device_suppresses_arrives_within_seconds() {
         PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
     let profile = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
     let node = node("node-a", |config| {
-        config.habits = PeerProfile::PeatMesh(profile);
+        config.peer_profile = PeerProfile::PeatMesh(profile);
         config.peers = vec![gateway];
     })
     .await;
@@ -117,7 +117,7 @@ async fn device_that_dials_keeps_its_link_under_a_new_leader() {
         PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
     let profile = PeatProtocol { wraps_documents: true, ..PeatProtocol::default() };
     let adapt = |config: &mut NodeConfig| {
-        config.habits = PeerProfile::PeatProtocol(profile);
+        config.peer_profile = PeerProfile::PeatProtocol(profile);
         config.peers = vec![gateway];
     };
     let device = node("device", adapt).await;
@@ -155,7 +155,7 @@ async fn static_peers_with_other_handshake_dialects_are_connected() {
         ("node-old", Dialect::Unversioned),
         ("node-open", Dialect::Keyless),
     ] {
-        let node = node(name, |config| config.habits = peat_mesh(dialect)).await;
+        let node = node(name, |config| config.peer_profile = peat_mesh(dialect)).await;
         put(&node, format!("docs:{name}"), 1);
         nodes.push((name, node));
     }
@@ -177,7 +177,7 @@ async fn silent_inbound_peer_is_dialed_only_if_it_is_a_static_peer() {
         PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
     // The device connects and sends nothing, but would accept an incoming connection.
     let adapt = |config: &mut NodeConfig| {
-        config.habits = peat_mesh(Dialect::Unversioned);
+        config.peer_profile = peat_mesh(Dialect::Unversioned);
         config.peers = vec![gateway];
     };
     let node = node("node-old", adapt).await;
@@ -239,7 +239,7 @@ async fn wait_until_idle(node: &MeshNode) -> Result<(), String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_mesh_puts_almost_no_load_on_its_devices() {
     let profile = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
-    let node = node("node-a", |config| config.habits = PeerProfile::PeatMesh(profile)).await;
+    let node = node("node-a", |config| config.peer_profile = PeerProfile::PeatMesh(profile)).await;
     put_all(&node, 300);
     let observer = Observer::start(FakeJournal::new(), vec![static_peer("node-a", &node)]);
     observer.wait_until_synced(&node, "everything").await;
@@ -255,7 +255,7 @@ async fn idle_mesh_puts_almost_no_load_on_its_devices() {
 async fn polling_device_does_not_open_its_circuit_breaker_for_the_gateway() {
     // The device tolerates more failures than by default, because the machine may be busy.
     let profile = PeatMesh { pushes: true, failures_max: 30, ..PeatMesh::default() };
-    let node = node("node-a", |config| config.habits = PeerProfile::PeatMesh(profile)).await;
+    let node = node("node-a", |config| config.peer_profile = PeerProfile::PeatMesh(profile)).await;
     put_all(&node, 150);
     let observer = Observer::start(FakeJournal::new(), vec![static_peer("node-a", &node)]);
     observer.wait_until_synced(&node, "everything").await;

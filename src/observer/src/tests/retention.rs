@@ -46,7 +46,7 @@ impl Fixture {
     #[track_caller]
     fn commit(&self, command: Command) {
         let outcome = self.journal.apply(command);
-        assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+        assert!(!matches!(outcome, Outcome::Rejected(_)), "{outcome:?}");
     }
 
     fn retain(&self, age_ms: Option<u64>, bytes: Option<u64>) {

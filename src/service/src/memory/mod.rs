@@ -63,7 +63,7 @@ pub struct Memory {
     changes: watch::Sender<Changes>,
     fence: Fence,
     /// While set, proposals are applied but return an unknown outcome.
-    pub loses_answers: AtomicBool,
+    pub loses_responses: AtomicBool,
     /// While set, proposals and linearizable reads fail.
     pub has_no_leader: AtomicBool,
     /// While set, proposals fail because the disk is full.
@@ -99,7 +99,7 @@ impl Memory {
             changes: watch::Sender::new(Changes { applied: state.index, ..Changes::default() }),
             state: Mutex::new(state),
             fence: Fence { term: TERM, epoch: None },
-            loses_answers: AtomicBool::new(false),
+            loses_responses: AtomicBool::new(false),
             has_no_leader: AtomicBool::new(false),
             has_no_space: AtomicBool::new(false),
             linearizable_reads: AtomicU64::new(0),
@@ -139,7 +139,7 @@ impl Memory {
         let records = recovery_records(&state.rows).unwrap();
         let applied = state.write(|rows| apply(rows, &position, &codec::encode(envelope))).unwrap();
         assert_wakes_recovery_log(&records, &state.rows, applied.effects);
-        if !matches!(applied.outcome, Outcome::Refused(_)) {
+        if !matches!(applied.outcome, Outcome::Rejected(_)) {
             state.applied.push(envelope.command.clone());
         }
         let index = state.index;
@@ -178,7 +178,7 @@ impl Cluster for Memory {
                 return Err(ProposeError::NoSpace("the disk is full".to_owned()));
             }
             let committed = self.apply(envelope);
-            if self.loses_answers.load(Ordering::Relaxed) {
+            if self.loses_responses.load(Ordering::Relaxed) {
                 return Err(ProposeError::Unknown("the connection was lost".to_owned()));
             }
             Ok(committed)
@@ -214,7 +214,7 @@ impl Cluster for Memory {
     ) -> BoxFuture<'_, Result<SnapshotSource, ReadIndexError>> {
         async move {
             let index = self.read(consistency, timeout).await?.index();
-            let fails = self.loses_answers.load(Ordering::Relaxed);
+            let fails = self.loses_responses.load(Ordering::Relaxed);
             let write: WriteSnapshot = Box::new(move |to| {
                 let failed = |error: std::io::Error| SnapshotError::Failed(error.to_string());
                 to.write_all(&SNAPSHOT_BYTES).map_err(failed)?;
@@ -303,7 +303,7 @@ impl Cluster for Memory {
         async move {
             let index = self.membership().index;
             if expected.is_some_and(|expected| expected != index) {
-                return Err(MembershipError::Refused(Rejection::new(
+                return Err(MembershipError::Rejected(Rejection::new(
                     RejectionKind::PreconditionFailed,
                     "precondition_failed",
                     "the membership has changed",

@@ -63,15 +63,15 @@ pub(in crate::apply) fn check_attestation(
     work: &ApplyContext<'_>,
     org: &OrgId,
     app: &AppId,
-    voucher: &Attestation,
+    attestation: &Attestation,
     rules_revision: u64,
     signed: &SignedCertificate,
 ) -> Decided<()> {
-    let provider = query::scoped::<Provider>(&work.rows, &within(org, &voucher.idp_id))?;
-    let rule = query::scoped::<AdmissionRule>(&work.rows, &within(org, &voucher.rule_id))?;
+    let provider = query::scoped::<Provider>(&work.rows, &within(org, &attestation.idp_id))?;
+    let rule = query::scoped::<AdmissionRule>(&work.rows, &within(org, &attestation.rule_id))?;
     let allowance = rule
         .filter(|rule| {
-            rule.terms.covers_formation(app) && rule.terms.covers_provider(&voucher.idp_id)
+            rule.terms.covers_formation(app) && rule.terms.covers_provider(&attestation.idp_id)
         })
         .and_then(|rule| rule.terms.allows);
     if provider.is_some_and(|provider| provider.enabled)

@@ -24,9 +24,9 @@ pub(super) fn grounds(
     match &certificate.grounds {
         AdmissionBasis::Token(token) => details.push(AuditDetail::new("token_id", token)),
         AdmissionBasis::Delegate(key) => details.push(AuditDetail::new("delegate", key)),
-        AdmissionBasis::Provider(voucher) => details.extend([
-            AuditDetail::new("proof_hash", voucher.proof_hash),
-            AuditDetail::new("rule_id", &voucher.rule_id),
+        AdmissionBasis::Provider(attestation) => details.extend([
+            AuditDetail::new("proof_hash", attestation.proof_hash),
+            AuditDetail::new("rule_id", &attestation.rule_id),
         ]),
         _ => {}
     }

@@ -123,7 +123,7 @@ impl Draft {
                 AuditDetail::new("api_tokens", revoked.api_tokens),
                 AuditDetail::new("approvals", revoked.approvals),
             ]),
-            Ok(Outcome::Letters(count)) => details.push(AuditDetail::new("letters", count)),
+            Ok(Outcome::DeadLetters(count)) => details.push(AuditDetail::new("letters", count)),
             _ => {}
         }
         let number = append(overlay, details)?;
@@ -151,7 +151,7 @@ fn given(command: &Command) -> Vec<AuditDetail> {
             vec![AuditDetail::new("sends_deletions", "true")]
         }
         Command::DenyEnrollment(c) => vec![key(c.subject), reason(&c.reason)],
-        Command::DiscardLetters(c) => vec![reason(&c.reason)],
+        Command::DiscardDeadLetters(c) => vec![reason(&c.reason)],
         Command::StartJob(StartJob::Verify(_)) => vec![AuditDetail::new("started", "verify")],
         Command::StartJob(StartJob::Backup) => vec![AuditDetail::new("started", "backup")],
         Command::StartJob(StartJob::VerifySink { sink_id, repair, .. }) => vec![

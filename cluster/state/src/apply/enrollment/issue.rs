@@ -99,8 +99,8 @@ fn is_kept(own: &Certificate, new: &SignedCertificate, by: &Entitlement, now: u6
         // detach it from whoever is responsible for it.
         Entitlement::Unsigned(inner) if own.is_valid_at(now) => {
             let has_same_holder = match (&own.grounds, &**inner) {
-                (AdmissionBasis::Provider(first), Entitlement::Provider { voucher, .. }) => {
-                    (&first.idp_id, &first.name) == (&voucher.idp_id, &voucher.name)
+                (AdmissionBasis::Provider(first), Entitlement::Provider { attestation, .. }) => {
+                    (&first.idp_id, &first.name) == (&attestation.idp_id, &attestation.name)
                 }
                 (AdmissionBasis::Adopted | AdmissionBasis::Open, _) => true,
                 (AdmissionBasis::Token(_), inner) => *inner != Entitlement::Open,
@@ -200,16 +200,16 @@ fn consume_entitlement(
         Entitlement::Provider { .. } if policy == EnrollmentPolicy::Strict => {
             reject(Message::PolicyForbidsProvider { policy })
         }
-        Entitlement::Provider { voucher, proof_ends_at, rules_revision } => {
-            check_attestation(work, scope.org, scope.app, &voucher, rules_revision, signed)?;
+        Entitlement::Provider { attestation, proof_ends_at, rules_revision } => {
+            check_attestation(work, scope.org, scope.app, &attestation, rules_revision, signed)?;
             // A device whose mesh certificate has expired may re-enroll with the client certificate that it
             // originally enrolled with.
             match earlier.map(|earlier| &earlier.grounds) {
-                Some(AdmissionBasis::Provider(first)) if first.proof_hash == voucher.proof_hash => {
-                }
-                _ => consume_credential(work, voucher.proof_hash, proof_ends_at)?,
+                Some(AdmissionBasis::Provider(first))
+                    if first.proof_hash == attestation.proof_hash => {}
+                _ => consume_credential(work, attestation.proof_hash, proof_ends_at)?,
             }
-            Ok(AdmissionBasis::Provider(voucher))
+            Ok(AdmissionBasis::Provider(attestation))
         }
         Entitlement::Operator => Ok(AdmissionBasis::Operator),
         Entitlement::Adopted if formation.enrollment_settings().adopts() => {

@@ -117,7 +117,7 @@ kinds! {
         Organization, Never, Unbounded, Own;
     INGRESS_QUEUE in IngressQueue [Org, Bytes(8)]:
         Organization, Immediate, Queues, Own;
-    INGRESS_LETTER in IngressLetter [Org, Bytes(8)]:
+    INGRESS_DEAD_LETTER in IngressDeadLetter [Org, Bytes(8)]:
         Organization, Immediate, Queues, Own;
     INGRESS_HEALTH in IngressHealth [Scope]:
         Organization, Immediate, PerOrganization, Own;
@@ -300,9 +300,9 @@ kinds! {
         Sink, Immediate, PerResource, Own;
     DISCARDED_EVENT as "discarded_event" in SinkHistory [Org, Id, Is("discarded"), App, Id]:
         Sink, Immediate, Unbounded, Own;
-    LETTER in Letter [Org, Id, Bytes(8)]:
+    DEAD_LETTER in DeadLetter [Org, Id, Bytes(8)]:
         Sink, Immediate, Queues, Own;
-    LETTER_EVENT in LetterEvent [Org, Id, Bytes(8)]:
+    DEAD_LETTER_EVENT in DeadLetterEvent [Org, Id, Bytes(8)]:
         Sink, InSteps, Queues, Own;
     JOURNAL in Journal [Org, Bytes(8)]:
         Organization, InSteps, Quotas, Own;

@@ -9,7 +9,7 @@ use peat_gateway_state::{Command, Space, query};
 
 use super::{HOUR_MS, certificate, enroll, set_quotas};
 use crate::support::Cluster;
-use crate::support::enroll::{change_rule, issue, rule_terms, set_policy, signed, voucher};
+use crate::support::enroll::{attestation, change_rule, issue, rule_terms, set_policy, signed};
 use crate::support::make::{self, app, org};
 
 fn put_provider(replaces_revision: Option<u64>, enabled: bool) -> Command {
@@ -40,7 +40,7 @@ fn create(id: &str, terms: RuleTerms) -> Command {
 fn judged(cluster: &Cluster, proof: &str) -> Entitlement {
     let rules_revision = query::rules_revision(&cluster.rows, &org("acme")).expect("rows are read");
     Entitlement::Provider {
-        voucher: voucher(proof),
+        attestation: attestation(proof),
         proof_ends_at: cluster.now + HOUR_MS,
         rules_revision,
     }
@@ -52,7 +52,7 @@ fn one_credential_certifies_one_key_and_a_rejection_does_not_consume_it() {
     let proof = judged(&cluster, "first");
     let short = SignedCertificate { expires_at: cluster.now + 1000, ..signed("n1", 1) };
     let first = certificate(&cluster.done(issue("acme", "alpha", short, proof.clone())));
-    assert_eq!(first.grounds, AdmissionBasis::Provider(voucher("first")));
+    assert_eq!(first.grounds, AdmissionBasis::Provider(attestation("first")));
     assert_eq!(certificate(&cluster.done(enroll("n1", 1, proof.clone()))), first);
     assert_eq!(cluster.rejected(enroll("n2", 2, proof.clone())), code::PROOF_USED);
     cluster.now += 1000;

@@ -64,7 +64,7 @@ fn a_token_with_one_use_certifies_one_key() {
         let command = enroll(&format!("n{number}"), number, by_token("T1"));
         match cluster.send(command).outcome {
             Outcome::Certificate(_) => enrolled += 1,
-            Outcome::Refused(rejection) => assert_eq!(rejection.code, code::TOKEN_REFUSED),
+            Outcome::Rejected(rejection) => assert_eq!(rejection.code, code::TOKEN_REFUSED),
             other => panic!("{other:?}"),
         }
     }
@@ -176,7 +176,7 @@ fn no_hour_has_more_enrollments_than_the_quota_and_operators_are_not_locked_out(
         let command = enroll(&format!("n{number}"), number, Entitlement::Open);
         match cluster.send(command).outcome {
             Outcome::Certificate(_) => enrolled.push(cluster.now),
-            Outcome::Refused(rejection) => {
+            Outcome::Rejected(rejection) => {
                 assert_eq!(rejection.code, code::ENROLLMENT_QUOTA_EXCEEDED);
                 cluster.done(enroll(&format!("n{number}"), number, Entitlement::Operator));
             }

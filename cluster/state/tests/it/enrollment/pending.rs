@@ -37,7 +37,7 @@ fn request_from(cluster: &mut Cluster, address: &str, number: u32) -> Result<(),
     let actor = Actor { source: address.to_owned(), ..make::actor("anonymous") };
     match cluster.send_envelope(&Envelope::new(actor, command)).outcome {
         Outcome::EnrollmentRequest(_) => Ok(()),
-        Outcome::Refused(rejection) => Err(rejection.code),
+        Outcome::Rejected(rejection) => Err(rejection.code),
         other => panic!("{other:?}"),
     }
 }

@@ -18,13 +18,13 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add("full", &count);
     samples.add("order", &Sink { order: Some(DeliveryOrder::Relaxed), ..sink() });
     samples.add_variants(&[DeliveryOrder::Strict, DeliveryOrder::Relaxed]);
-    samples.add_variants(&[DeadLetterState::Refused, DeadLetterState::Due]);
+    samples.add_variants(&[DeadLetterState::Rejected, DeadLetterState::Due]);
     let letter = DeadLetter {
         sequence: 300,
         app_id: app("alpha"),
         document: doc("notes:1"),
         event_id: hash("event"),
-        state: DeadLetterState::Refused,
+        state: DeadLetterState::Rejected,
         attempts: 2,
         answer: "400: no such unit".into(),
         set_aside_at: 1_700_000_000_000,
@@ -39,6 +39,6 @@ pub(super) fn add(samples: &mut Samples) {
         Some(vec![header, ResponseHeader { name: "set-cookie".into(), value: None }]);
     samples.add("headers", &DeadLetter { answer_headers: answer_headers.clone(), ..letter });
     samples.add("headers", &RejectedEvent { answer_headers, ..refused(3, 1, "no") });
-    samples.add_variants(&[Action::RedriveLetters, Action::DiscardLetters]);
-    samples.add_variants(&[Outcome::Letters(300)]);
+    samples.add_variants(&[Action::RedriveDeadLetters, Action::DiscardDeadLetters]);
+    samples.add_variants(&[Outcome::DeadLetters(300)]);
 }

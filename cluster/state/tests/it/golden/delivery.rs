@@ -10,7 +10,7 @@ use crate::support::make::{self, app, doc, hash};
 pub(super) fn add(samples: &mut Samples) {
     use HaltCause::{Behind, Failing, Gone, LettersFull, Paused};
     let halt = Halt { cause: Behind, since: 1_700_000_000_000 };
-    let trouble =
+    let last_failure =
         DeliveryFailure { since: 1, status: Some(503), reason: "later".into(), next_try_at: 300 };
     let staged = StagedDeadLetter {
         app_id: app("alpha"),
@@ -20,7 +20,7 @@ pub(super) fn add(samples: &mut Samples) {
     };
     let attempts = vec![make::attempt(300)];
     samples.add("full", &halt);
-    samples.add("full", &trouble);
+    samples.add("full", &last_failure);
     samples.add("full", &staged);
     samples.add("full", &attempts[0]);
     samples.add(
@@ -60,19 +60,19 @@ pub(super) fn add(samples: &mut Samples) {
     let kinds = Some(vec![EventKind::Tombstone]);
     let key_prefixes = Some(vec!["notes:a".to_owned()]);
     samples.add("kinds", &SinkFilter { kinds, key_prefixes, ..SinkFilter::default() });
-    let trouble = Some(trouble);
+    let last_failure = Some(last_failure);
     samples.add(
         "round",
         &Cursor {
             by_content_through: Some(300),
             round: Some(9),
-            trouble: trouble.clone(),
+            last_failure: last_failure.clone(),
             ..Cursor::default()
         },
     );
     samples.add_variants(&[Paused, Behind, LettersFull, Gone, Failing]);
     samples.add_variants(&[
-        SinkUpdate::Tried { attempts, trouble },
+        SinkUpdate::Tried { attempts, last_failure },
         SinkUpdate::CatchesUp(300),
         SinkUpdate::Halted(Gone),
     ]);

@@ -186,22 +186,22 @@ pub(super) fn add(samples: &mut Samples) {
 
 fn add_rules(samples: &mut Samples) {
     let terms = enroll::rule_terms();
-    let voucher = enroll::voucher("proof");
+    let attestation = enroll::attestation("proof");
     let stamp = Stamp { revision: 300, changed_by: "admin".into(), changed_at: 1_700_000_000_000 };
     let id = ScopedId { org: Some(org("acme")), id: "R1".into() };
     let rule = AdmissionRule { id, terms: terms.clone(), stamp };
     samples.add("full", &rule);
     samples.add("full", &terms);
     samples.add("full", &terms.allows.expect("the sample is an allow rule"));
-    samples.add("full", &*voucher);
+    samples.add("full", &*attestation);
     samples.add_variants(&[
         RuleChange::Create(terms.clone()),
         RuleChange::Replace(terms),
         RuleChange::Delete,
     ]);
-    samples.add_variants(&[AdmissionBasis::Provider(voucher.clone())]);
+    samples.add_variants(&[AdmissionBasis::Provider(attestation.clone())]);
     samples.add_variants(&[Entitlement::Provider {
-        voucher,
+        attestation,
         proof_ends_at: 1_800_000_000_000,
         rules_revision: 300,
     }]);

@@ -38,7 +38,7 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add_variants(&[
         Action::ReadDocument,
         Action::ReadJournal,
-        Action::ReadLetter,
+        Action::ReadDeadLetter,
         Action::TestSink,
     ]);
     samples.add_variants(&[

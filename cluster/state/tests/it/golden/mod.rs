@@ -122,7 +122,7 @@ fn samples() -> Samples {
         Outcome::Sink(Box::new(sink())),
         Outcome::EpochClaimed(Epoch(300)),
         Outcome::Appended { first: 1, last: 2, known: 3 },
-        Outcome::Refused(rejection()),
+        Outcome::Rejected(rejection()),
     ]);
     samples.add("full", &rejection());
     use RejectionKind as Kind;
@@ -167,15 +167,15 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
             Command::CreateSink(c) => samples.add("full", &c),
             Command::UpdateSink(c) if c.order.is_some() => samples.add("order", &c),
             Command::UpdateSink(c) => samples.add("full", &c),
-            Command::RedriveLetters(c) => {
+            Command::RedriveDeadLetters(c) => {
                 samples.add("full", &c);
                 samples.add("full", &c.choice);
             }
-            Command::DiscardLetters(c) => samples.add("full", &c),
-            Command::SettleLetters(c) => {
+            Command::DiscardDeadLetters(c) => samples.add("full", &c),
+            Command::SettleDeadLetters(c) => {
                 samples.add("full", &c);
                 samples.add("full", &c.report);
-                samples.add("full", &c.report.set_aside[0]);
+                samples.add("full", &c.report.dead_lettered[0]);
             }
             Command::ChangeAccess(c) => samples.add_variants(&[*c]),
             Command::SeekSink(c) => samples.add("full", &c),
@@ -186,9 +186,9 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
                 samples.add("release", &c);
             }
             Command::UpdateSettings(c) => samples.add("full", &c),
-            Command::RecordRefusals(c) => {
+            Command::RecordRejections(c) => {
                 samples.add("full", &c);
-                samples.add("full", &c.refusals[0]);
+                samples.add("full", &c.rejections[0]);
             }
             Command::IssueCertificate(c) => samples.add("full", &c),
             Command::RenewCertificate(c) => samples.add("full", &c),
@@ -218,11 +218,11 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
                 samples.add("full", &c.advances[0]);
             }
             Command::TrimJournal(c) => samples.add("full", &c),
-            Command::RememberPeers(c) if c.peers[0].dialect.is_some() => {
+            Command::RecordPeers(c) if c.peers[0].dialect.is_some() => {
                 samples.add("dialect", &c);
                 samples.add("dialect", &c.peers[0]);
             }
-            Command::RememberPeers(c) => samples.add("full", &c),
+            Command::RecordPeers(c) => samples.add("full", &c),
             Command::RaiseVersion(c) => samples.add("full", &c),
             Command::RecordMembership(c) => samples.add("full", &c),
             Command::ReportKeys(c) => samples.add("full", &c),
@@ -326,7 +326,7 @@ fn records(samples: &mut Samples) {
         PeerDialect::Keyless,
     ]);
     samples.add_variants(&[EventKind::Change, EventKind::Snapshot, EventKind::Tombstone]);
-    samples.add_variants(&[Action::InitializeCluster, Action::ClaimEpoch, Action::Refused]);
+    samples.add_variants(&[Action::InitializeCluster, Action::ClaimEpoch, Action::Rejected]);
     samples.add_variants(&[
         Action::CreateOrganization,
         Action::UpdateOrganization,

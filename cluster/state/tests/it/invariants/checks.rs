@@ -97,7 +97,7 @@ fn nothing_is_newer_than_the_cluster(
     let too_new = envelope.version > old.version && !envelope.command.sets_version();
     // A retry gets the result stored under its key, regardless of the version.
     if too_new && !repeated {
-        assert!(matches!(applied.outcome, Outcome::Refused(_)), "{envelope:?}: {applied:?}");
+        assert!(matches!(applied.outcome, Outcome::Rejected(_)), "{envelope:?}: {applied:?}");
     }
 }
 
@@ -138,13 +138,15 @@ fn of_org<'r>(rows: &'r Rows, space: Space, id: &OrgId) -> Vec<(&'r [u8], &'r [u
 
 fn audit_has_its_entries(before: &Rows, envelope: &Envelope, applied: &Applied, cluster: &Cluster) {
     let repeated = applied.index + 1 < cluster.next_index();
-    let refused = matches!(applied.outcome, Outcome::Refused(_));
+    let refused = matches!(applied.outcome, Outcome::Rejected(_));
     let expected = match &envelope.command {
         _ if repeated => 0,
-        Command::RecordRefusals(c) if !refused => c.refusals.len(),
+        Command::RecordRejections(c) if !refused => c.rejections.len(),
         Command::RecordAccesses(_) | Command::SignAudit(_) => usize::from(!refused),
         Command::ClaimEpoch(_) | Command::RecordMembership(_) => usize::from(!refused),
-        Command::ReportSink(c) => usize::from(!refused && matches!(c.news, SinkUpdate::Halted(_))),
+        Command::ReportSink(c) => {
+            usize::from(!refused && matches!(c.update, SinkUpdate::Halted(_)))
+        }
         Command::RewrapSecrets(_) => usize::from(sealing::finished(before, &cluster.rows)),
         Command::RaiseVersion(c) => {
             let settings = query::settings(before).expect("rows in memory are read");
@@ -239,10 +241,10 @@ fn counters_equal_a_recount(rows: &Rows, id: &OrgId) {
     assert_eq!(of_org(rows, Space::Genesis, id).len(), secrets.sum::<usize>());
     let letters = sinks(rows, id).into_iter().filter_map(|sink| cursor(rows, id, &sink)?.letters);
     let counted = letters.fold((0, 0), |all, sink| (all.0 + sink.letters, all.1 + sink.bytes));
-    let stored = of_org(rows, Space::LetterEvent, id);
+    let stored = of_org(rows, Space::DeadLetterEvent, id);
     let bytes: usize = stored.iter().map(|(_, value)| value.len()).sum();
     assert_eq!(counted, (stored.len() as u64, bytes as u64));
-    assert_eq!(of_org(rows, Space::Letter, id).len(), stored.len());
+    assert_eq!(of_org(rows, Space::DeadLetter, id).len(), stored.len());
     if organization(rows, id).is_none() {
         for space in Space::ALL {
             let kept =

@@ -60,7 +60,7 @@ proptest! {
         let mut checks = Checks::default();
         run(&steps, |before, envelope, applied, cluster| {
             checks.after(before, envelope, applied, cluster);
-            if let Outcome::Refused(rejection) = &applied.outcome {
+            if let Outcome::Rejected(rejection) = &applied.outcome {
                 let keeps_parts =
                     matches!(rejection.kind, RejectionKind::Fenced | RejectionKind::Unavailable);
                 if keeps_parts {
@@ -104,7 +104,7 @@ fn every_kind_of_command_succeeds_in_generated_steps() {
     let invisible = [
         "InitializeCluster",
         "UpdateSettings",
-        "RecordRefusals",
+        "RecordRejections",
         "RaiseVersion",
         "BeginRewrap",
         "ExportCredentials",

@@ -62,7 +62,7 @@ pub(crate) enum Action {
     Compact,
     Commit(Vec<(u64, u64)>),
     Trim,
-    Letters,
+    DeadLetters,
     Seek,
     Report,
     Peers,
@@ -110,7 +110,7 @@ fn step() -> impl Strategy<Value = Step> {
         3 => Just(Action::Compact),
         5 => ranges.prop_map(Action::Commit),
         3 => Just(Action::Trim),
-        4 => Just(Action::Letters),
+        4 => Just(Action::DeadLetters),
         1 => Just(Action::Seek),
         1 => Just(Action::Report),
         1 => Just(Action::Peers),
@@ -300,8 +300,11 @@ impl Step {
                 let sink_id = sink_id(sink);
                 let stored =
                     query::sink(&cluster.rows, &org_id, &sink_id).expect("rows in memory are read");
-                let news = match number % 3 {
-                    0 => SinkUpdate::Tried { attempts: vec![make::attempt(number)], trouble: None },
+                let update = match number % 3 {
+                    0 => SinkUpdate::Tried {
+                        attempts: vec![make::attempt(number)],
+                        last_failure: None,
+                    },
                     1 => SinkUpdate::CatchesUp(number),
                     _ => SinkUpdate::Halted(HaltCause::LettersFull),
                 };
@@ -310,10 +313,10 @@ impl Step {
                     org_id,
                     sink_id,
                     revision: stored.map_or(0, |sink| sink.revision),
-                    news,
+                    update,
                 })
             }
-            Action::Letters => {
+            Action::DeadLetters => {
                 let next = self.position(cluster) + 1;
                 let org_id = org(org_id);
                 let sink_id = sink_id(sink);
@@ -321,7 +324,7 @@ impl Step {
                 let reason = "over".to_owned();
                 let report = match number % 6 {
                     0 => {
-                        return Command::RedriveLetters(RedriveDeadLetters {
+                        return Command::RedriveDeadLetters(RedriveDeadLetters {
                             org_id,
                             sink_id,
                             choice,
@@ -329,21 +332,21 @@ impl Step {
                     }
                     1 => {
                         let discard = DiscardDeadLetters { org_id, sink_id, choice, reason };
-                        return Command::DiscardLetters(discard);
+                        return Command::DiscardDeadLetters(discard);
                     }
                     2 => DeadLetterReport {
                         delivered: vec![next - 1, 1],
                         ..DeadLetterReport::default()
                     },
                     tries => DeadLetterReport {
-                        set_aside: [next + number % 2, next + 2]
+                        dead_lettered: [next + number % 2, next + 2]
                             .map(|sequence| make::refused(sequence, tries as u32 - 3, "no"))
                             .into(),
                         refused: vec![make::refused(1, 1, "again")],
                         ..DeadLetterReport::default()
                     },
                 };
-                Command::SettleLetters(SettleDeadLetters { fence, org_id, sink_id, report })
+                Command::SettleDeadLetters(SettleDeadLetters { fence, org_id, sink_id, report })
             }
             Action::Peers => {
                 let dialect = (number % 3 == 0).then_some(PeerDialect::Keyless);

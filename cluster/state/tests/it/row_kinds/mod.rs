@@ -144,7 +144,7 @@ fn steps_visit_each_key_space_once_in_the_released_order() {
         ChangeIndex,
         EventIndex,
         ChangePart,
-        LetterEvent,
+        DeadLetterEvent,
         Journal,
     ];
     let of_organization = spaces.map(|space| (space, keys::organization_range(&org("acme"))));

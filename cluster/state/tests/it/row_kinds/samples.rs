@@ -109,7 +109,7 @@ fn of_organization(all: &mut Samples, org: &OrgId, id: &str) {
     let source = ImportSource { org_id: org.clone(), created_at: 1 };
     all.own(&[Imported], &keys::import_mark(&source, &ImportKey::Organization));
     all.own(&[Journal], &keys::journal(org, 1));
-    all.own(&[IngressQueue, IngressLetter], &keys::ingress_command(org, 1));
+    all.own(&[IngressQueue, IngressDeadLetter], &keys::ingress_command(org, 1));
     all.shared("erasures", Cluster, OwnedRow::Erasures.key(Some(org)));
     all.shared("deleted_content", Cluster, OwnedRow::DeletedContent.key(Some(org)));
     all.shared("restored_head", Cluster, OwnedRow::RestoredHead.key(Some(org)));
@@ -126,7 +126,7 @@ fn of_organization(all: &mut Samples, org: &OrgId, id: &str) {
 fn of_sink(all: &mut Samples, org: &OrgId, id: &str) {
     let sink = &sink_id(id);
     all.own(&[Sink, SinkCredentials, Cursor, SinkHistory], &keys::sink(org, sink));
-    all.own(&[Letter, LetterEvent], &keys::dead_letter(org, sink, 1));
+    all.own(&[DeadLetter, DeadLetterEvent], &keys::dead_letter(org, sink, 1));
     all.shared("sink_coverage", SinkHistory, keys::sink_coverage(org, sink));
     all.shared("sink_decoding", SinkHistory, keys::sink_decoding(org, sink));
     let key = keys::discarded_event(org, sink, &app(id), &doc("a:b"));

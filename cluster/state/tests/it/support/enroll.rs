@@ -181,7 +181,7 @@ pub(crate) fn change_rule(id: &str, change: RuleChange) -> Command {
 }
 
 /// Attests that the rule `R1` admitted a credential from the provider `sso`.
-pub(crate) fn voucher(proof: &str) -> Box<Attestation> {
+pub(crate) fn attestation(proof: &str) -> Box<Attestation> {
     Box::new(Attestation {
         idp_id: "sso".into(),
         name: "ann@example.com".into(),

@@ -189,7 +189,7 @@ pub(crate) fn delete_sink(org_id: &str, id: &str) -> Command {
 }
 
 pub(crate) fn rejections(org_ids: &[Option<&str>]) -> Command {
-    let refusals = org_ids.iter().map(|id| RejectionRecord {
+    let rejections = org_ids.iter().map(|id| RejectionRecord {
         org_id: id.map(org),
         actor: actor("nobody"),
         target: "GET /orgs".into(),
@@ -197,7 +197,7 @@ pub(crate) fn rejections(org_ids: &[Option<&str>]) -> Command {
         count: 5,
         details: None,
     });
-    Command::RecordRefusals(RecordRejections { refusals: refusals.collect() })
+    Command::RecordRejections(RecordRejections { rejections: rejections.collect() })
 }
 
 /// Returns a change whose hash and dependencies are derived from names.
@@ -310,7 +310,7 @@ pub(crate) fn commit(fence: Fence, advances: Vec<CursorAdvance>) -> Command {
 pub(crate) fn settle(fence: Fence, report: DeadLetterReport) -> Command {
     let org_id = org("acme");
     let sink_id = sink_id("S1");
-    Command::SettleLetters(SettleDeadLetters { fence, org_id, sink_id, report })
+    Command::SettleDeadLetters(SettleDeadLetters { fence, org_id, sink_id, report })
 }
 
 /// An event that was rejected after `attempts` attempts. With 0 attempts, it is only blocked by another.
@@ -319,7 +319,7 @@ pub(crate) fn refused(sequence: u64, attempts: u32, answer: &str) -> RejectedEve
 }
 
 pub(crate) fn redrive(choice: DeadLetterSelector) -> Command {
-    Command::RedriveLetters(RedriveDeadLetters {
+    Command::RedriveDeadLetters(RedriveDeadLetters {
         org_id: org("acme"),
         sink_id: sink_id("S1"),
         choice,
@@ -329,7 +329,12 @@ pub(crate) fn redrive(choice: DeadLetterSelector) -> Command {
 pub(crate) fn discard(choice: DeadLetterSelector, reason: &str) -> Command {
     let org_id = org("acme");
     let sink_id = sink_id("S1");
-    Command::DiscardLetters(DiscardDeadLetters { org_id, sink_id, choice, reason: reason.into() })
+    Command::DiscardDeadLetters(DiscardDeadLetters {
+        org_id,
+        sink_id,
+        choice,
+        reason: reason.into(),
+    })
 }
 
 pub(crate) fn trim(fence: Fence, org_id: &str, through: u64) -> Command {
@@ -349,7 +354,7 @@ pub(crate) fn peer(number: u32, last_seen: u64) -> Peer {
 }
 
 pub(crate) fn remember(fence: Fence, org_id: &str, app_id: &str, peers: Vec<Peer>) -> Command {
-    Command::RememberPeers(RecordPeers { fence, org_id: org(org_id), app_id: app(app_id), peers })
+    Command::RecordPeers(RecordPeers { fence, org_id: org(org_id), app_id: app(app_id), peers })
 }
 
 pub(crate) fn member_record(node: u64) -> MemberRecord {
@@ -412,13 +417,13 @@ pub(crate) fn seek(to: SeekTarget) -> Command {
     })
 }
 
-pub(crate) fn report(fence: Fence, revision: u64, news: SinkUpdate) -> Command {
+pub(crate) fn report(fence: Fence, revision: u64, update: SinkUpdate) -> Command {
     Command::ReportSink(ReportSink {
         fence,
         org_id: org("acme"),
         sink_id: sink_id("S1"),
         revision,
-        news,
+        update,
     })
 }
 

@@ -129,7 +129,7 @@ impl Cluster {
     #[track_caller]
     pub(crate) fn done(&mut self, command: Command) -> Applied {
         let applied = self.send(command.clone());
-        if let Outcome::Refused(rejection) = &applied.outcome {
+        if let Outcome::Rejected(rejection) = &applied.outcome {
             panic!("{command:?} was rejected: {rejection:?}");
         }
         applied
@@ -139,7 +139,7 @@ impl Cluster {
     #[track_caller]
     pub(crate) fn rejected(&mut self, command: Command) -> String {
         match self.send(command.clone()).outcome {
-            Outcome::Refused(rejection) => rejection.code,
+            Outcome::Rejected(rejection) => rejection.code,
             outcome => panic!("{command:?} was not rejected: {outcome:?}"),
         }
     }

@@ -226,7 +226,7 @@ fn merged(old: &[ImportedCrl], new: &[ImportedCrl]) -> Result<Vec<ImportedCrl>, 
 
 fn not_imported(error: identity::Error) -> Error {
     match error {
-        identity::Error::Refused(why) => invalid_crl(why),
+        identity::Error::Rejected(why) => invalid_crl(why),
         other => other.into(),
     }
 }

@@ -63,9 +63,9 @@ pub(super) fn delivery(sequence: u64) -> Delivery {
         document: DocumentKey::from_trusted("a:1"),
         observed_at: 0,
         body: format!("{{\"n\":{sequence}}}").into(),
-        is_letter: false,
+        is_dead_letter: false,
         kind: "change",
-        unjournalled: None,
+        unjournaled: None,
     }
 }
 

@@ -39,8 +39,8 @@ pub(super) struct Record<'d> {
 impl Record<'_> {
     /// Returns the event's sequence, if the event is sent in journal order.
     pub(super) fn position(&self) -> Option<u64> {
-        let Delivery { sequence, is_letter, kind, .. } = self.delivery;
-        (!is_letter && *kind != AUDIT_KIND).then_some(*sequence)
+        let Delivery { sequence, is_dead_letter, kind, .. } = self.delivery;
+        (!is_dead_letter && *kind != AUDIT_KIND).then_some(*sequence)
     }
 }
 

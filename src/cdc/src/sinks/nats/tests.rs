@@ -148,9 +148,9 @@ fn delivery(document: &str) -> Delivery {
         document: DocumentKey::from_trusted(document),
         observed_at: 0,
         body: r#"{"event_id":"x","document_id":"y","sequence":1}"#.into(),
-        is_letter: false,
+        is_dead_letter: false,
         kind: "change",
-        unjournalled: None,
+        unjournaled: None,
     }
 }
 

@@ -138,10 +138,10 @@ impl Writer<'_> {
         for event in newest.into_values() {
             let mut row = Row::without_content(event);
             names.push(row.clone());
-            let Delivery { is_letter, kind, .. } = *event.delivery;
+            let Delivery { is_dead_letter, kind, .. } = *event.delivery;
             if !row.fill_from(event.delivery, self.charset) {
                 patched.push((event.delivery.clone(), row));
-            } else if self.accepts_repairs && is_letter && kind != EventKind::Change.word() {
+            } else if self.accepts_repairs && is_dead_letter && kind != EventKind::Change.word() {
                 repairs.push((event.delivery.clone(), row));
             } else {
                 complete.push(row);

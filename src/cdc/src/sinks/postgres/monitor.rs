@@ -53,7 +53,7 @@ pub(super) struct Intact {
 impl Intact {
     /// Whether an event gets no row in `events`, because a repair is only passing it.
     pub(super) fn leaves_out(&self, event: &Event<'_>) -> bool {
-        !event.delivery.is_letter && event.sequence() <= self.checkpoint.events_kept
+        !event.delivery.is_dead_letter && event.sequence() <= self.checkpoint.events_kept
     }
 }
 
@@ -139,9 +139,9 @@ impl Monitor {
     /// Begins a transaction that excludes the organization's other writers, and fails unless the tables are intact.
     pub(super) async fn begin(&self, sql: &Sql, events: &[Event<'_>]) -> Result<Intact, Failure> {
         let org = self.org.as_str();
-        self.state()
-            .unwritten
-            .extend(events.iter().filter(|event| !event.delivery.is_letter).map(Event::sequence));
+        self.state().unwritten.extend(
+            events.iter().filter(|event| !event.delivery.is_dead_letter).map(Event::sequence),
+        );
         let Checkpoint { lineage, witnesses, .. } = self.state().checkpoint.clone();
         // If a concurrent `DELETE` removed the anchor after the comparison, this batch would put it back.
         let anchor = witnesses.anchor.filter(|anchor| {
@@ -202,8 +202,10 @@ impl Monitor {
             return Ok(checkpoint);
         };
         let is_late = written.events + written.documents > 0
-            && events.iter().any(|event| event.delivery.is_letter || event.sequence() <= position);
-        let in_order = events.iter().filter(|event| !event.delivery.is_letter);
+            && events
+                .iter()
+                .any(|event| event.delivery.is_dead_letter || event.sequence() <= position);
+        let in_order = events.iter().filter(|event| !event.delivery.is_dead_letter);
         let position = in_order.map(Event::sequence).fold(position, i64::max);
         let late = late + i64::from(is_late);
         let mut values = vec![(Key::Position(&self.writer), position)];

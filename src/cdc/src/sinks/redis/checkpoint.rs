@@ -44,7 +44,7 @@ impl Checkpoint {
 
     /// Returns the checkpoint after `batch` was stored, where `newest` is the writer's newest entry.
     pub(super) fn advanced(self, newest: Self, batch: &[Delivery]) -> Self {
-        let letters = batch.iter().filter(|event| event.is_letter).map(|event| event.sequence);
+        let letters = batch.iter().filter(|event| event.is_dead_letter).map(|event| event.sequence);
         let redriven = match (letters.min(), self.redriven.clone()) {
             (Some(lowest), earlier) => Some(Redriven {
                 id: newest.id.clone(),

@@ -48,7 +48,7 @@ enum Mode {
     /// By the position, which the event then advances.
     Ordered,
     /// By its ID among the recent entries.
-    Letter,
+    DeadLetter,
     /// By the position or by its ID. It doesn't advance the position, which would skip the event that it overtakes.
     Overtaking,
     /// Never: the event must become its document's newest entry.
@@ -59,7 +59,7 @@ impl Mode {
     const fn code(self) -> &'static str {
         match self {
             Mode::Ordered => "o",
-            Mode::Letter => "l",
+            Mode::DeadLetter => "l",
             Mode::Overtaking => "v",
             Mode::Repair => "r",
         }
@@ -234,9 +234,9 @@ impl Stream {
         command.arg(id).arg(writer).arg(event_id).arg(added);
         let has_rejected = self.progress().has_rejected;
         for event in batch {
-            let mode = if event.is_letter {
+            let mode = if event.is_dead_letter {
                 let is_repair = !self.detects_loss && event_log::may_be_repair(event);
-                if is_repair { Mode::Repair } else { Mode::Letter }
+                if is_repair { Mode::Repair } else { Mode::DeadLetter }
             } else if has_rejected {
                 Mode::Overtaking
             } else {

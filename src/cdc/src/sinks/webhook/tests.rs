@@ -113,9 +113,9 @@ fn delivery() -> Delivery {
         document: DocumentKey::from_trusted("a:1"),
         observed_at: 0,
         body: Bytes::from_static("{\"text\":\"grüße\"}".as_bytes()),
-        is_letter: false,
+        is_dead_letter: false,
         kind: "change",
-        unjournalled: None,
+        unjournaled: None,
     }
 }
 

@@ -187,10 +187,10 @@ impl Journal for MemoryJournal {
 
     async fn report(&self, _sink: &Sink, reports: SinkUpdate) -> Result<(), WorkError> {
         let mut state = self.state.lock().unwrap();
-        if let SinkUpdate::Tried { trouble, .. } = &reports
+        if let SinkUpdate::Tried { last_failure, .. } = &reports
             && let Some(cursor) = state.cursors.get_mut(&sink_id())
         {
-            cursor.trouble.clone_from(trouble);
+            cursor.last_failure.clone_from(last_failure);
         }
         state.reports.push(reports);
         Ok(())

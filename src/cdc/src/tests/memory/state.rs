@@ -49,7 +49,7 @@ pub(crate) struct State {
 
 impl State {
     pub(super) fn update_dead_letters(&mut self, report: DeadLetterReport) {
-        for entry in report.set_aside {
+        for entry in report.dead_lettered {
             let found = self.events.iter().find(|event| event.sequence == entry.sequence);
             let Some(event) = found.cloned() else {
                 self.violations.push(format!("{entry:?} is no longer in the journal"));
@@ -61,7 +61,7 @@ impl State {
                 app_id: event.event.app_id.clone(),
                 document: event.event.document.clone(),
                 event_id: event.event.event_id,
-                state: if was_attempted { DeadLetterState::Refused } else { DeadLetterState::Due },
+                state: if was_attempted { DeadLetterState::Rejected } else { DeadLetterState::Due },
                 attempts: entry.attempts,
                 answer: entry.answer,
                 answer_headers: entry.answer_headers,
@@ -77,7 +77,7 @@ impl State {
         report.delivered.iter().for_each(|sequence| drop(self.dead_letters.remove(sequence)));
         for entry in report.refused {
             if let Some((dead_letter, _)) = self.dead_letters.get_mut(&entry.sequence) {
-                dead_letter.state = DeadLetterState::Refused;
+                dead_letter.state = DeadLetterState::Rejected;
                 dead_letter.attempts += entry.attempts;
                 dead_letter.answer = entry.answer;
             }
@@ -112,9 +112,15 @@ impl State {
             }
         }
         if acknowledged >= stored.acknowledged {
-            let trouble = stored.trouble.clone();
-            let cursor =
-                Cursor { trouble, acknowledged, ahead, epoch, checkpoint, ..Cursor::default() };
+            let last_failure = stored.last_failure.clone();
+            let cursor = Cursor {
+                last_failure,
+                acknowledged,
+                ahead,
+                epoch,
+                checkpoint,
+                ..Cursor::default()
+            };
             self.cursors.insert(sink_id, cursor);
         }
         self.violations.extend(violations);

@@ -192,7 +192,7 @@ mod tests {
     fn unreadable_file_is_ignored_only_if_the_state_is_newer() {
         let hour = REWRITE_INTERVAL_MS;
         let horizon = Horizon { restored_as_of: 10 * hour, key_rotated_at: 9 * hour };
-        let refused = KeyError::Refused { kind: "key", record: "a".into(), reason: "b".into() };
+        let refused = KeyError::Rejected { kind: "key", record: "a".into(), reason: "b".into() };
         let needs_key = Unreadable::Key(refused);
         assert!(horizon.covers(9 * hour, &needs_key));
         assert!(!horizon.covers(9 * hour + 1, &needs_key));

@@ -113,8 +113,8 @@ fn encode(
         kind,
         observed_at: *at,
         body: body.to_string().into(),
-        is_letter: true,
-        unjournalled: None,
+        is_dead_letter: true,
+        unjournaled: None,
     }
 }
 

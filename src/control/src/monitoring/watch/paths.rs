@@ -63,7 +63,7 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
             &[("~", ReadOrganization), ("/orgs", ReadOrganization), USAGE, HISTORY],
         ),
         Space::HistoryUsage => (Owner::Organization, &[HISTORY]),
-        Space::IngressQueue | Space::IngressLetter | Space::IngressHealth => {
+        Space::IngressQueue | Space::IngressDeadLetter | Space::IngressHealth => {
             (Owner::Organization, &[("~/ingress*", ReadIngress)])
         }
         Space::OrganizationCounters => (Owner::Organization, &[USAGE]),
@@ -131,7 +131,7 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
         ),
         Space::SinkCredentials => (Owner::Sink, &[("~/credentials", ReadSink), KEYS]),
         Space::Cursor => (Owner::Sink, &[("~/cursor", ReadSink), DELIVERIES, STATUS]),
-        Space::Letter => (Owner::Sink, &[("~/dead-letters*", ReadSink), DELIVERIES, STATUS]),
+        Space::DeadLetter => (Owner::Sink, &[("~/dead-letters*", ReadSink), DELIVERIES, STATUS]),
         Space::SinkHistory => {
             (Owner::Sink, &[("~/attempts", ReadSink), COVERAGE, DELIVERIES, STATUS])
         }

@@ -93,7 +93,7 @@ impl Watcher {
                 let read = move || feed.lock().unwrap_or_else(PoisonError::into_inner).since(after);
                 let (index, rounds) =
                     tokio::task::spawn_blocking(read).await.map_err(Error::internal)??;
-                let news = match rounds {
+                let update = match rounds {
                     _ if !self.topics.contains(&Topic::Changed) => None,
                     Some(rounds) => Some(self.visible(&rounds))
                         .filter(|paths| !paths.is_empty())
@@ -103,8 +103,8 @@ impl Watcher {
                     }
                     None => Some(WatchEvent::Reset("this node no longer has those changes")),
                 };
-                match news {
-                    Some(news) => send(sender, &self.position, Some(index), news).await?,
+                match update {
+                    Some(update) => send(sender, &self.position, Some(index), update).await?,
                     None => self.position.store(index, Ordering::Relaxed),
                 }
             }
@@ -185,7 +185,7 @@ async fn send(
     sender: &UpdateSender,
     position: &AtomicU64,
     move_to: Option<u64>,
-    news: WatchEvent,
+    update: WatchEvent,
 ) -> Result<(), Error> {
     let Ok(Ok(permit)) = timeout(SEND_TIMEOUT, sender.reserve()).await else {
         return Err(Error::new(Kind::Unavailable, "timeout", "the client stopped reading"));
@@ -193,7 +193,7 @@ async fn send(
     if let Some(index) = move_to {
         position.store(index, Ordering::Relaxed);
     }
-    permit.send((position.load(Ordering::Relaxed), news));
+    permit.send((position.load(Ordering::Relaxed), update));
     Ok(())
 }
 

@@ -159,7 +159,7 @@ impl Imports {
             for Step { command, positions } in steps {
                 let envelope = codec::encode(&Envelope::new(actor.clone(), command));
                 let applied = apply(&mut rows, &position, &envelope).map_err(Error::internal)?;
-                if let Outcome::Refused(rejection) = applied.outcome {
+                if let Outcome::Rejected(rejection) = applied.outcome {
                     rejected.push((positions, rejection));
                 }
             }

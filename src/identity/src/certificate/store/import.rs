@@ -89,7 +89,7 @@ impl CrlStore {
             kept.map_err(CrlError::NotStored)
         });
         let imported = read.await.map_err(|error| Error::Unavailable(error.to_string()))?;
-        imported.map_err(|error| Error::Refused(error.to_string()))
+        imported.map_err(|error| Error::Rejected(error.to_string()))
     }
 
     fn keep(&self, mut list: Crl) -> io::Result<ImportedCrl> {

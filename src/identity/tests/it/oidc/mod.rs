@@ -125,7 +125,7 @@ async fn an_id_token_must_be_current_and_for_this_client_and_sign_in() {
     ] {
         provider.respond(200, provider.tokens(claims));
         let result = sign_in(&checker).await;
-        assert!(matches!(&result, Err(Error::Refused(why)) if why.contains(words)), "{result:?}");
+        assert!(matches!(&result, Err(Error::Rejected(why)) if why.contains(words)), "{result:?}");
     }
 }
 
@@ -154,12 +154,12 @@ async fn errors_show_who_is_at_fault_and_never_the_secret() {
     let checker = provider.checker();
     let error = |code| json!({"error": code, "error_description": SECRET}).to_string();
     for (status, body, at_sign_in, at_refresh) in [
-        (400, error("invalid_grant"), "Refused", "Refused"),
-        (200, error("invalid_grant"), "returned invalid_grant", "Refused"),
+        (400, error("invalid_grant"), "Rejected", "Rejected"),
+        (200, error("invalid_grant"), "returned invalid_grant", "Rejected"),
         (401, error("invalid_client"), "Misconfigured", "Misconfigured"),
-        (400, error("server_error"), "Refused", "Unavailable"),
+        (400, error("server_error"), "Rejected", "Unavailable"),
         (400, error(SECRET), "an unrecognized error", "Unavailable"),
-        (403, "{}".to_owned(), "Refused", "Unavailable"),
+        (403, "{}".to_owned(), "Rejected", "Unavailable"),
         (429, error("invalid_grant"), "Unavailable", "Unavailable"),
         (502, String::new(), "Unavailable", "Unavailable"),
         (200, SECRET.to_owned(), "without JSON", "Misconfigured"),

@@ -20,7 +20,7 @@ const LEFT_OUT: [(&str, &str); 8] = [
     ),
     (
         "They store what a node has measured.",
-        "RecordRefusals RecordAccesses RecordMembership RememberPeers ReportKeys ReportHistoryUsage ReportSink ReportLinks \
+        "RecordRejections RecordAccesses RecordMembership RecordPeers ReportKeys ReportHistoryUsage ReportSink ReportLinks \
          ReportPresence ReportNotifier ReportForwarding ReportIngress ReportJob",
     ),
     (
@@ -39,7 +39,7 @@ const LEFT_OUT: [(&str, &str); 8] = [
     ("Only thousands of rows need further steps.", "ContinueErasure ContinueDeletion"),
     (
         "They need a sink's worker, and so are left to the chaos suite.",
-        "DeleteSink SendDeletions SettleLetters RedriveLetters DiscardLetters StartJob",
+        "DeleteSink SendDeletions SettleDeadLetters RedriveDeadLetters DiscardDeadLetters StartJob",
     ),
     (
         "They belong to consensus, which the simulation covers.",

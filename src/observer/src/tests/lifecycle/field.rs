@@ -95,7 +95,7 @@ impl World {
             node_id: node_id(key),
             tier: None,
             token: token.map(Zeroizing::new),
-            vouching: Default::default(),
+            provider_credentials: Default::default(),
             source: format!("192.0.2.{key}"),
             request_id: "model".to_owned(),
         };

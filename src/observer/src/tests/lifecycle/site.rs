@@ -175,7 +175,7 @@ impl Site {
     /// Applies a command as the leader, which must succeed.
     pub(super) fn lead(&self, command: impl Into<Command>) -> Outcome {
         let outcome = self.journal.cluster.lead(command.into());
-        assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+        assert!(!matches!(outcome, Outcome::Rejected(_)), "{outcome:?}");
         outcome
     }
 
