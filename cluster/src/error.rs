@@ -8,7 +8,7 @@ use peat_gateway_state::ids::NodeId;
 use thiserror::Error;
 
 use crate::health::Alarm;
-use crate::pem;
+use peat_gateway_host::pem;
 
 /// Why a proposal got no result from the state machine.
 ///

@@ -83,7 +83,6 @@ pub use membership::{
 };
 pub use node::peer_query::{MemberResponse, PeerQueryHandler};
 pub use node::{Node, WriteCounts};
-pub use peat_gateway_host::{causes, pem, saved_text};
 pub use store::space::SpaceLevels;
 pub use store::tap::Tap;
 pub use store::tap_changes::{KeyDepth, Touched};

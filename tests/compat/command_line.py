@@ -1,7 +1,6 @@
 """Lists a binary's commands, options and settings.
 
-A renamed command, option or setting keeps a hidden alias. Neither the help nor the docs show it, so the binary is probed
-for every name that was released.
+Some commands and options are hidden from the help, so the binary is probed for every name that was released.
 """
 import hashlib
 import re

@@ -22,10 +22,10 @@ pub use peat_gateway_state::apply::restore::Backup;
 use peat_gateway_state::ids::{Hash32, NodeId};
 use peat_gateway_state::record::ClusterOrigin;
 
-use crate::causes::chain;
 use crate::error::StartError;
 use crate::store::StoreError;
 use crate::store::restore::BuildError;
+use peat_gateway_host::causes::chain;
 
 pub use inspect::{carried_move, inspect, inspect_download, inspect_stream};
 pub use recover::{RecoverOptions, preview_recovery, recover};

@@ -150,7 +150,7 @@ pub(crate) fn survey_of(
     let corrupt = |error| {
         let reason = format!(
             "{}; recover from a snapshot instead: --from-snapshot FILE",
-            crate::causes::chain(&error)
+            peat_gateway_host::causes::chain(&error)
         );
         directory_error(&directory.error(reason))
     };

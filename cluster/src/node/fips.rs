@@ -8,8 +8,8 @@ use peat_gateway_state::version_gates::APPROVED_FORMS_FROM;
 
 use super::core::Core;
 use crate::alarm_kinds::AlarmKind;
-use crate::causes::chain;
 use crate::store::Store;
+use peat_gateway_host::causes::chain;
 
 /// Whether this node may prove the cluster token with BLAKE3. The FIPS build does so only while its cluster can still
 /// have members that know nothing else.

@@ -214,7 +214,7 @@ async fn with_timeout<T>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::causes::chain;
+    use peat_gateway_host::causes::chain;
 
     #[test]
     fn failed_call_is_rendered_with_its_address_and_each_cause_once() {

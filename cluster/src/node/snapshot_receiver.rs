@@ -16,7 +16,6 @@ use tonic::{Status, Streaming};
 use super::core::{Core, Raft};
 use crate::alarm_kinds::AlarmKind;
 use crate::blocking::blocking;
-use crate::causes::chain;
 use crate::config::StorageLimits;
 use crate::health::Health;
 use crate::raft::Vote;
@@ -28,6 +27,7 @@ use crate::transport::snapshot_file;
 use crate::transport::snapshot_io::internal;
 use crate::wire::rpc;
 use crate::wire::stored::vote_to_stored;
+use peat_gateway_host::causes::chain;
 
 /// Interval at which the progress is reported. A transfer that ends sooner raises no alarm.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);

@@ -38,7 +38,6 @@ use super::write::streams::ProposalStreams;
 use crate::blocking::blocking;
 #[cfg(any(test, feature = "mutants"))]
 use crate::bugs::{Bug, is_injected};
-use crate::causes::chain;
 use crate::config::{ClusterConfig, Timing};
 use crate::error::StartError;
 use crate::evidence::Evidence;
@@ -53,6 +52,7 @@ use crate::transport::network::Network;
 use crate::transport::peers::Peers;
 use crate::transport::tls::PeerCertificates;
 use crate::transport::token::TokenKey;
+use peat_gateway_host::causes::chain;
 
 /// The readiness message of a node that is waiting for an operator.
 const WAITING_FOR_OPERATOR: &str = "this node is waiting for an operator: run peat-gateway cluster init or cluster join here, or \

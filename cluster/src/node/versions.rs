@@ -19,10 +19,10 @@ use super::read::ReadRounds;
 use super::read::view::read;
 use super::status;
 use crate::blocking::blocking;
-use crate::causes::chain;
 use crate::error::{CommonVersionError, ProposeError};
 use crate::request::Consistency;
 use crate::status::{NodeStatus, NodeVersions, Role, Upgrade};
+use peat_gateway_host::causes::chain;
 
 /// Timeout for members to report their supported versions.
 pub(super) const QUERY_TIMEOUT: Duration = Duration::from_secs(2);

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use super::{Copies, Recovery, advice};
 use crate::backup::{open_survivor, survey_of};
-use crate::causes::chain;
 use crate::error::{StartError, describe_lost_records};
 use crate::store::restore::{Directory, Keep, Survivor};
 use crate::store::{OpenError, remains};
+use peat_gateway_host::causes::chain;
 
 /// Adds advice to an error about corrupt data. Blocks, and reads all rows if the directory may be the only copy.
 pub(crate) fn with_advice(error: OpenError, data_dir: &Path) -> StartError {

@@ -9,9 +9,9 @@ use peat_gateway_state::ReadError;
 use peat_gateway_state::apply::ApplyError;
 use thiserror::Error;
 
-use crate::causes::chain;
 use crate::error::StartError;
 use crate::wire::entry::InvalidEntry;
+use peat_gateway_host::causes::chain;
 
 /// Why a data directory can't be opened.
 #[derive(Debug, Error)]

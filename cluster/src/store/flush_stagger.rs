@@ -22,8 +22,8 @@ use super::core::Core;
 use super::error::StoreError;
 use super::layout::{Database, MEMTABLE_BYTES, NEW_FILES_MERGED, state_column};
 use super::view::Position;
-use crate::causes::chain;
 use crate::raft::StoredMembership;
+use peat_gateway_host::causes::chain;
 
 /// Number of bytes of applied rows between checks of the memtable size.
 const CHECK_INTERVAL_BYTES: usize = 1 << 20;

@@ -20,9 +20,9 @@ use super::reader::LogReader;
 use super::steps::step;
 #[cfg(any(test, feature = "mutants"))]
 use crate::bugs::{Bug, is_injected};
-use crate::causes::chain;
 use crate::raft::{Entry, LogId, TypeConfig, Vote};
 use crate::wire::entry::encoded_bytes;
+use peat_gateway_host::causes::chain;
 
 /// The writing side of the log. openraft holds the only instance.
 pub(crate) struct LogStore {

@@ -15,7 +15,7 @@ use peat_gateway_state::{Family, Space};
 
 use super::Store;
 use super::error::StoreError;
-use crate::causes::chain;
+use peat_gateway_host::causes::chain;
 
 /// Number of bytes read between rate limit checks.
 const PACE_BYTES: u64 = 256 << 10;

@@ -2,7 +2,7 @@
 
 use tonic::Status;
 
-use crate::causes::chain;
+use peat_gateway_host::causes::chain;
 
 /// Runs disk I/O on a blocking thread.
 pub(super) async fn blocking<T: Send + 'static>(

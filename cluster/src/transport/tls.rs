@@ -27,7 +27,9 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use super::connection::TcpStream;
 use crate::config::PeerTls;
 use crate::error::PeerTlsError;
-use crate::pem::{leaf_first, parse_certificates, parse_private_key, read_file, validity_period};
+use peat_gateway_host::pem::{
+    leaf_first, parse_certificates, parse_private_key, read_file, validity_period,
+};
 
 /// Timeout for a peer's TLS handshake, after which the connection is closed.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -65,12 +65,12 @@ async fn watch(
         .await?;
     let hello = hello(&api, index).await?;
     let first = Event::default().event("hello").id(watcher.position().to_string()).json_data(hello);
-    let (outlet, update) = mpsc::channel(QUEUED_MAX);
+    let (outlet, events) = mpsc::channel(QUEUED_MAX);
     tokio::spawn(async move {
         api.shutdown.run_until_cancelled(Box::pin(watcher.run(outlet))).await;
         drop(permit);
     });
-    let later = ReceiverStream::new(update).map(|(index, event)| message(index, event));
+    let later = ReceiverStream::new(events).map(|(index, event)| message(index, event));
     let messages = stream::iter([first]).chain(later);
     let mut response =
         Sse::new(messages).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response();
@@ -104,9 +104,9 @@ async fn hello(api: &Api, index: u64) -> Result<WatchHello, Error> {
     })
 }
 
-fn message(index: u64, update: WatchEvent) -> Result<Event, axum::Error> {
+fn message(index: u64, event: WatchEvent) -> Result<Event, axum::Error> {
     let named = |name| Event::default().event(name).id(index.to_string());
-    match update {
+    match event {
         WatchEvent::Changed(paths) => named("changed").json_data(paths),
         WatchEvent::Flow(flows) => named("flow").json_data(flows),
         WatchEvent::Cluster(cluster) => {

@@ -6,8 +6,7 @@
 //!                          └───────── denied ─────────┴──► rejections ──► audit log
 //! ```
 //!
-//! This crate knows nothing about delivery or enrollment. It builds on `peat-gateway-service`, whose released names it
-//! re-exports. The hidden modules exist only for `peat-gateway-control`.
+//! This crate knows nothing about delivery or enrollment. It builds on `peat-gateway-service`.
 
 pub mod access;
 pub mod providers;

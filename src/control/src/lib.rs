@@ -33,7 +33,6 @@ pub mod jobs;
 pub mod keys;
 pub mod monitoring;
 pub mod organizations;
-pub mod rejections;
 pub mod requests;
 pub mod search;
 mod service;
@@ -46,7 +45,7 @@ use peat_gateway_state::ids::OrgId;
 
 #[cfg(any(test, feature = "test-support"))]
 pub use peat_gateway_auth::memory;
-pub use peat_gateway_auth::{Operation, access, providers};
+pub use peat_gateway_auth::{Operation, access, providers, rejections};
 pub use peat_gateway_service::cluster::{
     Cluster, PROPOSAL_TIMEOUT, ProbeError, READ_TIMEOUT, Snapshot, SnapshotSource,
 };

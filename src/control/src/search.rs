@@ -5,9 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_api_types::HitKind;
-pub use peat_gateway_api_types::SearchHit;
 use peat_gateway_api_types::derived_names::sink_name;
+use peat_gateway_api_types::{HitKind, SearchHit};
 use peat_gateway_state::codec::{after_prefix, take_text};
 use peat_gateway_state::ids::{PublicKey, TokenId};
 use peat_gateway_state::keys::KeyRange;

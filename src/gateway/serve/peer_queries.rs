@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_api::{ApiSettings, Server, ServerCertificate, Ui};
-use peat_gateway_api_types::Diagnostics;
+use peat_gateway_api_types::{Diagnostics, Vitals};
 use peat_gateway_backup::{BackupControl, BackupStatus, Backups};
 use peat_gateway_cluster::{Handle, PeerQueryHandler};
 use peat_gateway_config::{Config, recent_problems};
-use peat_gateway_control::cluster::vitals::{MemberQuery, Vitals};
+use peat_gateway_control::cluster::vitals::MemberQuery;
 use peat_gateway_control::formations::BoundPorts;
 use peat_gateway_control::monitoring::notifiers::{NodeProblem, PROBLEMS_QUERY};
 use peat_gateway_control::monitoring::problems::of_node as problems_of_node;

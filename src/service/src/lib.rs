@@ -4,7 +4,7 @@
 //!   Call ──► a use case ──► Store ──► review: permission, two-person rule ──► Cluster
 //! ```
 //!
-//! `peat-gateway-auth` and `peat-gateway-control` build their use cases on this crate, and export the released names.
+//! `peat-gateway-auth` and `peat-gateway-control` build their use cases on this crate.
 
 mod call;
 mod caller;

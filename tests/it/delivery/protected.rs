@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use peat_gateway_cluster::pem;
+use peat_gateway_host::pem;
 use rustls::server::WebPkiClientVerifier;
 use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};

@@ -22,7 +22,6 @@ use peat_gateway_crypto::random;
 use thiserror::Error;
 
 use crate::blocking::blocking;
-use crate::causes::chain;
 use crate::error::StartError;
 use crate::membership::{InitialMembers, MembershipConfig};
 use crate::node::core::Core;
@@ -32,6 +31,7 @@ use crate::node::readiness::Readiness;
 use crate::node::versions::Versions;
 use crate::raft::Member;
 use crate::transport::tls::PeerCertificates;
+use peat_gateway_host::causes::chain;
 
 /// Delay between polling rounds. It is normal for a node not to be up yet.
 const ROUND_INTERVAL: Duration = Duration::from_millis(200);

@@ -25,13 +25,13 @@ use super::membership::message::result_from_wire;
 use super::membership::request::ChangeResult;
 use super::other_clusters::{consent, objection};
 use super::readiness::{Readiness, check_readiness};
-use crate::causes::chain;
 use crate::config::ClusterConfig;
 use crate::error::StartError;
 use crate::membership::{InitialMembers, MembershipError, code};
 use crate::repair::Copies;
 use crate::wire::stored::member_to_stored;
 use initial_members::{Bootstrap, BootstrapOutcome, Seeds};
+use peat_gateway_host::causes::chain;
 
 /// Delay between rounds of join requests.
 const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);

@@ -35,9 +35,9 @@ pub(super) mod watch;
 use peat_gateway_state::query;
 
 use super::core::Core;
-use crate::causes::chain;
 use crate::error::ReadinessError;
 use crate::membership::{MembershipConfig, MembershipView};
+use peat_gateway_host::causes::chain;
 
 /// Returns this node's view of the membership.
 pub(crate) fn membership_view(core: &Core) -> MembershipView {

@@ -14,10 +14,10 @@ use super::change::{Changes, Members, MembershipContext, Plan, record_of};
 use super::quorum::check_quorum;
 use super::request::{Announcement, ChangeResult, Operation, Request};
 use super::validation::{check_cluster, rejected};
-use crate::causes::chain;
 use crate::membership::{CAUGHT_UP_ENTRIES_MAX, MembershipChanged, MembershipCommand, code};
 use crate::node::transfer::{TransferError, transfer_leadership};
 use crate::raft::Member;
+use peat_gateway_host::causes::chain;
 
 /// Timeout for a leadership transfer, whether requested by an operator or done before removing the leader.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);

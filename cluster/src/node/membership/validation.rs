@@ -7,9 +7,9 @@ use peat_gateway_state::query::requires_fips;
 
 use super::change::{Members, MembershipContext};
 use super::request::{Announcement, ChangeResult};
-use crate::causes::chain;
 use crate::membership::code;
 use crate::node::handshake::IdentifiedNode;
+use peat_gateway_host::causes::chain;
 
 pub(super) fn rejected(kind: RejectionKind, code: &str, detail: impl Into<String>) -> ChangeResult {
     ChangeResult::Rejected(Rejection::new(kind, code, detail))

@@ -6,10 +6,10 @@ use std::time::Duration;
 use peat_gateway_state::query;
 use tokio_util::sync::CancellationToken;
 
-use crate::causes::chain;
 use crate::node::core::Core;
 use crate::node::roles::RoleWatch;
 use crate::transport::admission::Retired;
+use peat_gateway_host::causes::chain;
 
 /// Minimum interval between checks of the applied state. A new membership is noticed immediately.
 const INTERVAL: Duration = Duration::from_millis(250);

@@ -44,7 +44,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The limit including those. A reading is off by at most half this time, so two right clocks never seem too far apart.
 const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_millis(OFFSET_MS_CLEAR);
-/// The request's header with the caller's boot ID. The released messages can't gain fields.
+/// The request's header with the caller's boot ID.
 const BOOT_ID: &str = "peat-boot-id";
 /// The response's header that specifies whether the responding process has seen an earlier one of the caller's node: `true` or `false`.
 const KEPT_RUNNING: &str = "peat-kept-running";

@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep};
 use super::scrub::ScrubTrigger;
 use crate::alarm_kinds::AlarmKind;
 use crate::blocking::blocking;
-use crate::causes::chain;
 use crate::node::core::{Core, SharedCore};
 use crate::node::transfer::{resume_leading, stop_leading};
+use peat_gateway_host::causes::chain;
 
 /// Interval between checks.
 const INTERVAL: Duration = Duration::from_secs(1);

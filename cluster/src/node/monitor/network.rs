@@ -15,10 +15,10 @@ use peat_gateway_host::problems::Diagnosis;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::alarm_kinds::AlarmKind;
-use crate::causes::chain;
 use crate::node::core::Core;
 use crate::node::roles::RoleWatch;
 use crate::transport::peers::Lane;
+use peat_gateway_host::causes::chain;
 
 /// Delay between pings.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -11,10 +11,10 @@ use tokio_util::sync::CancellationToken;
 use super::checks::Checks;
 use super::corruption::take_out_of_service;
 use crate::blocking::blocking;
-use crate::causes::chain;
 use crate::config::StorageLimits;
 use crate::node::core::SharedCore;
 use crate::store::scrub::{ScrubFailure, ScrubThrottle};
+use peat_gateway_host::causes::chain;
 
 /// Delay before the first pass, or one interval if that is shorter. This promptly detects corruption that
 /// occurred while the node was down, without slowing startup.

@@ -10,7 +10,6 @@ use super::proposals::{self, ProposalResponses};
 use super::read_index::{self, ResponseStream};
 use crate::blocking::blocking;
 use crate::build_version::build_version;
-use crate::causes::chain;
 use crate::evidence::ShortClusterId;
 use crate::node::handshake::{BUILD_VERSION, IGNORED_CLUSTERS};
 use crate::node::membership::message;
@@ -25,6 +24,7 @@ use crate::transport::peer_acks::ack_to_stored;
 use crate::transport::token::{Claim, TokenKey};
 use crate::wire::stored::member_to_stored;
 use crate::wire::versions::versions_to_wire;
+use peat_gateway_host::causes::chain;
 
 /// Handles non-Raft RPCs from other nodes.
 pub(crate) struct ClusterService {

@@ -18,11 +18,11 @@ use tonic::transport::Server;
 
 use super::early_election::LostLeader;
 use super::parts::Parts;
-use crate::causes::chain;
 use crate::transport::admission::Admission;
 use crate::transport::connection::TcpListener;
 use crate::transport::{MESSAGE_BYTES_MAX, listener};
 use cluster_service::ClusterService;
+use peat_gateway_host::causes::chain;
 use raft_service::RaftService;
 
 /// HTTP/2 flow control window: the number of in-flight bytes that this node hasn't consumed yet.

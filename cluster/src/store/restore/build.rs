@@ -228,7 +228,7 @@ fn write_meta(
 
 /// Reports a row that can't be read or decoded as a snapshot error.
 fn unreadable(error: ReadError) -> StoreError {
-    StoreError::Snapshot(crate::causes::chain(&error))
+    StoreError::Snapshot(peat_gateway_host::causes::chain(&error))
 }
 
 #[cfg(test)]

@@ -10,7 +10,6 @@ use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::{EntryPosition, Envelope, Family, ReadError, Space, codec, query};
 use rocksdb::ColumnFamilyDescriptor;
 
-use crate::causes::chain;
 use crate::error::StartError;
 use crate::raft::{Entry, LogId, StoredMembership, Vote};
 use crate::store::NodeIdentity;
@@ -23,6 +22,7 @@ use crate::store::segments::Segments;
 use crate::store::snapshot::AddRow;
 use crate::store::synced::SyncedFile;
 use crate::store::view::{View, full_key};
+use peat_gateway_host::causes::chain;
 
 /// A stopped node's data. No other process can open the directory while this value exists.
 pub(crate) struct Survivor {

@@ -16,12 +16,12 @@ use peat_gateway_state::Family;
 use rocksdb::{IngestExternalFileOptions, Options, SstFileWriter};
 use tokio::sync::OwnedMutexGuard;
 
-use crate::causes::chain;
 use crate::store::core::Core;
 use crate::store::error::StoreError;
 use crate::store::layout::{ColumnOptions, Database, state_column};
 use crate::store::steps::step;
 use crate::store::view::Position;
+use peat_gateway_host::causes::chain;
 
 /// An SST file is finished once it reaches this size.
 const TABLE_BYTES: u64 = 64 << 20;

@@ -15,10 +15,10 @@ use peat_gateway_state::{Family, ReadError, codec};
 use super::format::{BlockWriter, header_region};
 use super::header::header_of;
 use super::loaded::AddRow;
-use crate::causes::chain;
 use crate::store::core::Core;
 use crate::store::error::StoreError;
 use crate::store::view::{View, full_key};
+use peat_gateway_host::causes::chain;
 
 /// Writes a snapshot of a view, in the format of a snapshot file.
 ///

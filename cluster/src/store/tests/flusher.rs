@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
-use crate::causes::chain;
 use crate::store::error::FlushError;
 use crate::store::flusher::{Counters, Failure, Flusher, MarkChange};
 use crate::store::synced::SyncedFile;
+use peat_gateway_host::causes::chain;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -1,4 +1,4 @@
-//! The commands that were added after version 8. [`Command`] is exhaustive, so it can't get more variants.
+//! The commands that were added after version 8. They are stored under one tag of [`Command`].
 
 use minicbor::{Decode, Encode};
 

@@ -1,12 +1,11 @@
 //! Conversions for the cluster and its nodes.
 
 use peat_gateway_api_types::{
-    AlarmView, ClusterView, NodeView, RemovedView, RestoredView, RoleView,
+    AlarmView, ClusterView, NodeView, RemovedView, RestoredView, RoleView, StopAdvice,
 };
 use peat_gateway_cluster::{Alarm, NodeStatus, Role};
 use peat_gateway_control::backups::restored::Restored;
 use peat_gateway_control::cluster::status::ClusterStatus;
-use peat_gateway_control::cluster::stopping::StopAdvice;
 
 use super::upgrade::upgrade_view;
 

@@ -1,8 +1,8 @@
 //! The HTTP client for a provider's servers. An organization's provider must not give access to the gateway's
 //! internal network.
 
-use peat_gateway_cluster::pem;
 use peat_gateway_config::{Environment, Process};
+use peat_gateway_host::pem;
 use peat_gateway_identity::Fetcher;
 use peat_gateway_identity::probe::{self, Cause, Failure};
 use peat_gateway_net as net;

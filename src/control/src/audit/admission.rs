@@ -1,6 +1,6 @@
 //! Looks up who admitted a device, and when.
 
-pub use peat_gateway_api_types::DeviceAdmission;
+use peat_gateway_api_types::DeviceAdmission;
 use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_state::ids::MeshNodeId;
 use peat_gateway_state::record::{AdmissionBasis, AuditAction, AuditEntry, AuditMark, Certificate};

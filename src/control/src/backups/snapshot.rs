@@ -6,9 +6,8 @@ use peat_gateway_state::command::RejectionRecord;
 use peat_gateway_state::record::AuditDetail;
 
 use crate::access::{Operation, Resource, authorize};
-use crate::cluster::SnapshotSource;
 use crate::rejections::RejectionLog;
-use crate::{Call, Cluster, Error, READ_TIMEOUT, Reply};
+use crate::{Call, Cluster, Error, READ_TIMEOUT, Reply, SnapshotSource};
 
 /// The target that the audit log records for a snapshot.
 const TARGET: &str = "GET /cluster/snapshot";

@@ -9,5 +9,3 @@ pub mod stopping;
 pub mod timekeeper;
 pub mod upgrade;
 pub mod vitals;
-
-pub use peat_gateway_service::cluster::*;

@@ -1,6 +1,6 @@
 //! Determines whether a node can be stopped without making the cluster unavailable.
 
-pub use peat_gateway_api_types::{StopAdvice, StopVerdict};
+use peat_gateway_api_types::{StopAdvice, StopVerdict};
 use peat_gateway_cluster::{NodeStatus, Role};
 
 use crate::cluster::status::ClusterStatus;

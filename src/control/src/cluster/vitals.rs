@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use peat_gateway_api_types::Vitals;
-use peat_gateway_api_types::{Diagnostics, HealthView};
+use peat_gateway_api_types::{Diagnostics, HealthView, Vitals};
 use peat_gateway_cluster::MemberResponse;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! Lists the devices that an action would disconnect, so that an operator can confirm it.
 
-pub use peat_gateway_api_types::AffectedDevice;
+use peat_gateway_api_types::AffectedDevice;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::command::RevokeCertificate;

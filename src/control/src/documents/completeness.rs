@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-pub use peat_gateway_api_types::{CompletenessStatus, FormationCompleteness, Gap, GapReason};
+use peat_gateway_api_types::{CompletenessStatus, FormationCompleteness, Gap, GapReason};
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Formation, FormationStatus};
 

@@ -1,6 +1,6 @@
 //! Pages of a document's change history.
 
-pub use peat_gateway_api_types::DocumentChange;
+use peat_gateway_api_types::DocumentChange;
 use peat_gateway_documents::ChangePage;
 
 use super::Documents;

@@ -6,8 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_api_types::{CollectionCount, DocumentCount};
-pub use peat_gateway_api_types::{DocumentCounts, SummaryView};
+use peat_gateway_api_types::{CollectionCount, DocumentCount, DocumentCounts, SummaryView};
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::{Reader, query};
 use serde::de::IgnoredAny;

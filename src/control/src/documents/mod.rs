@@ -16,7 +16,7 @@ mod units;
 pub mod version_fields;
 mod version_list;
 
-pub use peat_gateway_api_types::DocumentView;
+use peat_gateway_api_types::DocumentView;
 pub use peat_gateway_documents::query::devices_csv;
 use peat_gateway_documents::{self as documents, LoadedDocument};
 pub use peat_gateway_documents::{Form, ReadOptions};

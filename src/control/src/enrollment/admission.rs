@@ -17,12 +17,13 @@ use zeroize::Zeroizing;
 
 use super::attempts::DeviceRequest;
 use super::authority::{BACKDATED_MS, CertificateSpec, EncryptedGenesis, Mesh};
-use super::proof::{Claim, Proof, Purpose};
+use super::proof::{Claim, Proof};
 use super::tokens::{token_rejected, usable_token};
 use super::{
     Applicant, Enrollment, Evidence, FormationRef, attestation, check_new_name, node_id, validity,
 };
 use crate::{Error, Kind, Reply, Snapshot, unexpected};
+use peat_gateway_api_types::statements::Purpose;
 
 /// A device's tier unless a token or an operator sets another.
 pub(super) const OPEN_TIER: Tier = Tier::Tactical;

@@ -6,7 +6,7 @@
 //!              `apply`: provider enabled, rules unchanged, credential unused ◄── certificate ◄─┘
 //! ```
 
-pub use peat_gateway_api_types::statements::attestation_statement;
+use peat_gateway_api_types::statements::attestation_statement;
 use peat_gateway_crypto::sha256;
 use peat_gateway_identity::oidc::Token;
 use peat_gateway_identity::{DeviceCode, PollResult, certificate};

@@ -15,7 +15,7 @@ use peat_gateway_state::{Actor, Command, Envelope, Outcome, query};
 
 use super::attempts::DeviceRequest;
 use super::authority::{CertificateSpec, EncryptedGenesis, Mesh};
-use super::proof::{Claim, Proof, Purpose};
+use super::proof::{Claim, Proof};
 use super::ways_back::WaysBack;
 use super::{
     Authority, Enrollment, FormationRef, check_new_name, node_id, tier_from_wire, validity,
@@ -24,6 +24,7 @@ use crate::access::{Operation, Resource, authorize};
 use crate::requests::unit_checks::check_validity;
 use crate::store::Store;
 use crate::{Call, Error, Kind, Page, Reply, Snapshot, unexpected};
+use peat_gateway_api_types::statements::Purpose;
 use peat_gateway_state::version_gates::SAFE_DEFAULTS_FROM;
 
 /// The node ID in the authority's own certificate.

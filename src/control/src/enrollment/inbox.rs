@@ -1,7 +1,6 @@
 //! Lists pending and denied devices across all formations that a caller may read.
 
-use peat_gateway_api_types::FormationInbox;
-pub use peat_gateway_api_types::{InboxCounts, RequestState};
+use peat_gateway_api_types::{FormationInbox, InboxCounts, RequestState};
 use peat_gateway_service::expiry_time;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::record::{EnrollmentPolicy, EnrollmentRequest, Formation};

@@ -3,7 +3,7 @@
 //! The device signs the text that [`statement`] returns.
 //! In the mesh protocol, the request itself is signed.
 
-pub use peat_gateway_api_types::statements::{Purpose, statement};
+use peat_gateway_api_types::statements::{Purpose, statement};
 use peat_gateway_mesh::certificate::signed_by;
 use peat_gateway_state::ids::PublicKey;
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-pub use peat_gateway_api_types::RuleVerdict as Verdict;
+use peat_gateway_api_types::RuleVerdict as Verdict;
 use peat_gateway_identity::rules::{Condition, RuleCondition, Truth};
 use peat_gateway_identity::{Claims, withheld};
 use peat_gateway_state::ids::{AppId, OrgId};

@@ -8,8 +8,8 @@ use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::RuleTerms;
 use peat_gateway_state::{Command, Outcome};
 
+pub use super::rule_set::Rule;
 use super::rule_set::RuleInput;
-pub use super::rule_set::{Rule, Verdict};
 use super::{FormationRef, RuleSetCache};
 use crate::access::{Operation, Resource, authorize};
 use crate::cpu_pool::CpuPool;
@@ -17,6 +17,7 @@ use crate::providers::{DeviceProviders, Proof, Providers};
 use crate::requests::unit_checks::check_validity;
 use crate::store::Store;
 use crate::{Call, Error, Kind, Reply, existing_organization, org_id, unexpected};
+pub use peat_gateway_api_types::RuleVerdict as Verdict;
 
 /// The input of a simulation of admission rules.
 pub enum SimulationInput {

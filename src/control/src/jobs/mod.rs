@@ -7,8 +7,7 @@ mod verify_sink;
 
 use std::cmp::Reverse;
 
-use peat_gateway_api_types::{ComparisonView, JobState};
-pub use peat_gateway_api_types::{JobKind, JobView};
+use peat_gateway_api_types::{ComparisonView, JobKind, JobState, JobView};
 use peat_gateway_state::audit::{CLUSTER_CHAIN, chain_name};
 use peat_gateway_state::command::{CancelJob, StartJob};
 use peat_gateway_state::ids::OrgId;

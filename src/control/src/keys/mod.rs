@@ -4,7 +4,6 @@ pub mod rewrap;
 
 use std::collections::BTreeMap;
 
-pub use peat_gateway_api_types::REWRAP_ROWS_PER_SECOND_DEFAULT;
 use peat_gateway_cluster::NodeStatus;
 use peat_gateway_host::problems::Problem;
 use peat_gateway_keys::check::{KEY_CHECK_TEXT, key_check_binding};

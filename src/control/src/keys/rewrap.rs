@@ -275,10 +275,9 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::cluster::Cluster;
     use crate::memory::Memory;
     use crate::tests::new_formation;
-    use crate::{Call, Caller, Service, Settings};
+    use crate::{Call, Caller, Cluster, Service, Settings};
 
     const SECRETS: u32 = 2 * STEP_SECRETS_MAX as u32 + 6;
     const SECRETS_PER_SECOND: u32 = 10;

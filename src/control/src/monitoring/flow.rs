@@ -7,8 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-pub use peat_gateway_api_types::{Flow, FlowSeries};
-use peat_gateway_api_types::{FlowPoint, SinkFlow, SinkState};
+use peat_gateway_api_types::{Flow, FlowPoint, FlowSeries, SinkFlow, SinkState};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::{Reader, Space, keys, query};

@@ -12,10 +12,12 @@ use peat_gateway_state::{ReadError, Reader, query};
 
 use crate::access::{Operation, Resource, authorize};
 use crate::backups::snapshot::audit_snapshot;
-use crate::cluster::SnapshotSource;
 use crate::rejections::RejectionLog;
 use crate::store::Store;
-use crate::{Call, Cluster, Error, READ_TIMEOUT, Reply, Snapshot, existing_organization, org_id};
+use crate::{
+    Call, Cluster, Error, READ_TIMEOUT, Reply, Snapshot, SnapshotSource, existing_organization,
+    org_id,
+};
 
 /// Takes the steps of a move, on its source and on its target.
 #[derive(Clone)]

@@ -1,6 +1,6 @@
 //! Previews what a deletion would remove. A preview requires permission to delete, and changes nothing.
 
-pub use peat_gateway_api_types::DeletionPreview as Removal;
+use peat_gateway_api_types::DeletionPreview as Removal;
 use peat_gateway_state::ids::SinkId;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{Formation, Sink};

@@ -1,7 +1,6 @@
 //! An organization's quota usage.
 
-pub use peat_gateway_api_types::Usage;
-use peat_gateway_api_types::{FormationSummary, FormationUsage, QuotaUse, Status};
+use peat_gateway_api_types::{FormationSummary, FormationUsage, QuotaUse, Status, Usage};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::cursor_lag;

@@ -18,9 +18,10 @@ use zeroize::Zeroizing;
 
 use super::*;
 use crate::enrollment::certificates::{NewCertificate, Renewal, RevocationRequest};
-use crate::enrollment::proof::{Proof, Purpose, statement};
+use crate::enrollment::proof::Proof;
 use crate::enrollment::tokens::NewToken;
 use crate::enrollment::{Admission, Applicant, Enrolled, Evidence};
+use peat_gateway_api_types::statements::{Purpose, statement};
 
 fn key(number: u8) -> SigningKey {
     SigningKey::from_bytes(&[number; 32])

@@ -8,9 +8,9 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use peat_gateway_api_types::StopVerdict;
 use peat_gateway_cluster::{AlarmKind, NodeStatus, Role};
 use peat_gateway_control::cluster::status::ClusterStatus;
-use peat_gateway_control::cluster::stopping::StopVerdict;
 
 use super::objects::{Pod, Rollout};
 

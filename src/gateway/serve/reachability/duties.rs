@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use peat_gateway_control::documents::completeness::GapReason;
+use peat_gateway_api_types::GapReason;
 use peat_gateway_observer::{Gaps, Peers};
 use peat_gateway_state::record::Formation;
 use peat_gateway_state::{ReadError, Reader, query};

@@ -4,9 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use peat_gateway_control::documents::completeness::{
-    CompletenessStatus, FormationCompleteness, GapReason,
-};
+use peat_gateway_api_types::{CompletenessStatus, FormationCompleteness, GapReason};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{
     Diagnosis, INVALID_CERTIFICATES, Problem, ProblemKind, TenantProblem,

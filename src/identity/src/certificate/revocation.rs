@@ -346,7 +346,7 @@ impl Sources {
         let subject = &search.certificate.fields.subject;
         let errors = errors.join("; ");
         if self.mode == Revocation::BestEffort && is_outage {
-            tracing::warn!(%subject, peer_errors = errors, "accepted a certificate with unknown revocation status");
+            tracing::warn!(%subject, errors, "accepted a certificate with unknown revocation status");
             return Ok(());
         }
         if search.failed.is_empty() {

@@ -4,7 +4,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use backon::{BackoffBuilder, ExponentialBuilder};
-use peat_gateway_control::documents::completeness::GapReason;
+use peat_gateway_api_types::GapReason;
 use peat_gateway_control::formations::Formations;
 use peat_gateway_host::causes::chain;
 use peat_gateway_mesh::endpoint::{BindError, MeshEndpoint};

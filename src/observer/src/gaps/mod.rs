@@ -8,9 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use peat_gateway_control::documents::completeness::{
-    CompletenessStatus, FormationCompleteness, Gap, GapReason,
-};
+use peat_gateway_api_types::{CompletenessStatus, FormationCompleteness, Gap, GapReason};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 

@@ -1,6 +1,6 @@
 //! What an operator can do about each kind of gap.
 
-use peat_gateway_control::documents::completeness::GapReason;
+use peat_gateway_api_types::GapReason;
 
 /// The detail and the remedy of a stale document's gap.
 pub(super) const STALE: &str = "the content may be stale: no connected device holds it, and nothing shows whether this device's \

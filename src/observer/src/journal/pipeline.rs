@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 
-use peat_gateway_control::documents::completeness::GapReason;
+use peat_gateway_api_types::GapReason;
 use peat_gateway_state::command::{
     AppendChanges, DocumentBatch, NewEvent, RowForm, SequencedEvent,
 };

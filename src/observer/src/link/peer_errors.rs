@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use peat_gateway_control::documents::completeness::GapReason;
+use peat_gateway_api_types::GapReason;
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::problems::{Diagnosis, ProblemKind, ProblemRegistry};
 use peat_gateway_mesh::endpoint::{

@@ -28,7 +28,7 @@ pub(super) mod versions;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use peat_gateway_control::documents::completeness::GapReason;
+use peat_gateway_api_types::GapReason;
 use peat_gateway_materialized::untrusted as chunks;
 use peat_gateway_mesh::negentropy;
 use peat_gateway_state::command::{EventBody, NewEvent};

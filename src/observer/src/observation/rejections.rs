@@ -1,6 +1,6 @@
 //! Rejects a document's changes, from one link or from all links, and records the resulting gaps.
 
-use peat_gateway_control::documents::completeness::GapReason;
+use peat_gateway_api_types::GapReason;
 use peat_gateway_crypto::sha256;
 use peat_gateway_materialized::untrusted::ChunkError;
 use peat_gateway_mesh::json::JSON_DEPTH_MAX;

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use peat_gateway_api_types::FormationSpec;
+use peat_gateway_api_types::statements::{Purpose, statement};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::enrollment::certificates::RevocationRequest;
-use peat_gateway_control::enrollment::proof::{Proof, Purpose, statement};
+use peat_gateway_control::enrollment::proof::Proof;
 use peat_gateway_control::enrollment::requests::Approval;
 use peat_gateway_control::enrollment::tokens::NewToken;
 use peat_gateway_control::enrollment::{Admission, Applicant};

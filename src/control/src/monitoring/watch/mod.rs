@@ -22,12 +22,12 @@ use serde::Deserialize;
 use crate::access::Authenticator;
 use crate::backups::restored::{Restore, Restored};
 use crate::cluster::status::{ClusterStatus, Status};
-use crate::monitoring::flow::{EventFlow, Flow, Flows};
+use crate::monitoring::flow::{EventFlow, Flows};
 use crate::requests::scope::Scope;
 use crate::store::Store;
 use crate::{Call, Error, Kind, Operation, Reply};
 use feed::Feed;
-pub use peat_gateway_api_types::ChangedPath;
+use peat_gateway_api_types::{ChangedPath, Flow};
 pub use watcher::Watcher;
 
 /// Changes within this interval are batched into one message.

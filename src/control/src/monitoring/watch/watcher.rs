@@ -12,9 +12,9 @@ use tokio::time::{sleep, timeout};
 use super::feed::{Feed, Round};
 use super::{CHANGES_INTERVAL, ChangedPath, Topic, WatchEvent, Watches};
 use crate::access::{Operation, Resource};
-use crate::monitoring::flow::Flow;
 use crate::requests::scope::Scope;
 use crate::{Call, Error, Kind};
+use peat_gateway_api_types::Flow;
 
 /// Interval between flow messages.
 const FLOW_INTERVAL: Duration = Duration::from_secs(1);

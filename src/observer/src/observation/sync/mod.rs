@@ -7,7 +7,7 @@ mod table;
 
 use automerge::sync::Message;
 use automerge::{Change, ChangeHash};
-use peat_gateway_control::documents::completeness::GapReason;
+use peat_gateway_api_types::GapReason;
 use peat_gateway_materialized::{LONG_HISTORY_CHANGES, untrusted as chunks};
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;

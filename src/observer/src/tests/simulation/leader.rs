@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use peat_gateway_control::documents::completeness::CompletenessStatus;
+use peat_gateway_api_types::CompletenessStatus;
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_state::Outcome;

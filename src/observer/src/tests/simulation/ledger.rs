@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use automerge::ChangeHash;
-use peat_gateway_control::documents::completeness::CompletenessStatus;
+use peat_gateway_api_types::CompletenessStatus;
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::Document;
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::time::{Duration, Instant};
 
-use peat_gateway_control::documents::completeness::CompletenessStatus;
+use peat_gateway_api_types::CompletenessStatus;
 use peat_gateway_mesh::identity::{EndpointId, endpoint_id};
 
 use super::agenda::Agenda;
