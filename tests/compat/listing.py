@@ -14,7 +14,10 @@ Listing = dict[str, list[str]]
 def breaks(released: Listing, current: Listing) -> Iterator[str]:
     for subject, facts in released.items():
         if subject not in current:
-            yield f"{subject}: removed"
+            # The removal of a command covers its options and subcommands.
+            parent = subject.rpartition(" ")[0]
+            if parent in current or parent not in released:
+                yield f"{subject}: removed"
             continue
         old, new = set(facts), set(current[subject])
         yield from (f"{subject}: lost `{fact[2:]}`" for fact in sorted(old - new) if fact[0] in "+=")

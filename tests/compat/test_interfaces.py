@@ -176,8 +176,7 @@ class Interfaces(unittest.TestCase):
             ("completions", "<SHELL>", "[SHELL]", "#1: gained `required`"),
             ("completions", "<SHELL>", "", "gained `at least 1 required arguments`"),
             ("org create", "      --display-name", "", None),
-            ("config check", "--writes-in-flight-max", "--writes-under-way-max", None),
-            ("role", "\n  revoke ", "\n  withdraw ", None),
+            ("sink update", "--drop-field", "--add-drop-field", None),
         ]:
             with self.subTest(command, before=before):
                 self.assertIn(now, run([*command.split(), "-h"], {}))
@@ -186,6 +185,10 @@ class Interfaces(unittest.TestCase):
                 self.expect(listing.breaks(released, command_line.commands(run, released, command)), expected)
         released = {"peat-gateway config x": []}
         self.expect(listing.breaks(released, command_line.commands(run, released, "peat-gateway config")), "config x: removed")
+
+    def test_a_removed_command_is_one_break(self) -> None:
+        released = {"a": [], "a b": [], "a b --x": [], "a b c": [], "a b c --y": [], "a --z": []}
+        self.assertEqual(list(listing.breaks(released, {"a": []})), ["a b: removed", "a --z: removed"])
 
     def test_settings(self) -> None:
         documented = {"gateway.bind", "PEAT_KEK", "PEAT_KEK_FILE"}

@@ -107,7 +107,6 @@ fn responses_decode_into_their_types_without_loss() {
             get_move("acme"), begin_move("acme"), cancel_move("acme"),
             health(),
         );
-        // The released `SinkView` can't gain fields such as `destination_kind`.
         round_trip(&client, requests::specs::list_sinks("acme")).await;
         assert_eq!(client.call(requests::list_sinks("acme")).await.unwrap()[0].sink_id, sink);
         let dry_run = requests::delete_sink("acme", &sink).query(&query::DryRunQuery { dry_run: Some(true) });

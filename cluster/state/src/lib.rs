@@ -36,6 +36,7 @@ pub mod hash;
 pub mod ids;
 pub mod keys;
 mod memory_rows;
+pub mod operation;
 pub mod outcome;
 pub mod query;
 pub mod record;

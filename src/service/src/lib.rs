@@ -20,7 +20,7 @@ mod provider;
 mod review;
 pub mod store;
 
-use peat_gateway_state::description::Operation;
+use peat_gateway_state::operation::Operation;
 
 pub use call::{Call, Page, Reply};
 pub use caller::{

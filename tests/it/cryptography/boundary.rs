@@ -264,7 +264,7 @@ fn the_state_machine_uses_only_hashes() {
             used.extend(words.filter(|word| !word.is_empty()).map(str::to_owned));
         }
     }
-    assert_eq!(Vec::from_iter(used), ["checksum", "internal", "sha256"]);
+    assert_eq!(Vec::from_iter(used), ["checksum", "sha256"]);
 
     let tree = super::output(
         env!("CARGO"),

@@ -18,11 +18,9 @@ mod access;
 mod commands;
 mod extension;
 mod name;
-mod permission;
 mod target;
 
 pub use name::{AuditName, OPERATION_DETAIL};
-pub use permission::Operation;
 pub use target::{DEVICE_NAME_DETAIL, RESOURCE_NAME_DETAIL, Target, device_names, resource_name};
 
 use extension::describe_extension;
@@ -34,6 +32,7 @@ use crate::command::{
     SetSinkDecoding, UpdateFormation, UpdateSink,
 };
 use crate::ids::{Hash32, OrgId, SinkId};
+use crate::operation::Operation;
 use crate::query;
 use crate::query::recovery::publishes_withheld;
 use crate::record::{AuditAction, Grant, Grantee, GuardedAction};

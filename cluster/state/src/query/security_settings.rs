@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{bindings_of, indexed_entries, provisioning, record, scoped};
-use crate::description::Operation;
 use crate::hash::sha256;
 use crate::keys::OwnedRow;
+use crate::operation::Operation;
 use crate::record::{
     ApiToken, DirectoryIndex, Holder, Person, Provisioning, Role, SESSION_IDLE_MS, Session,
 };

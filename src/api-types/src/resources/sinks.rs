@@ -228,6 +228,9 @@ pub struct SinkView {
     /// The kind of destination, with its settings.
     #[schema(value_type = SinkType)]
     pub sink_type: Value,
+    /// The kind of the destination in lower case. Unlike `sink_type`, it tells `s3` from `file`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub destination_kind: String,
     /// Selects the events that the sink receives.
     pub filter: Filter,
     /// Whether an event that the sink rejected blocks later events of the same document.
@@ -247,7 +250,7 @@ pub struct SinkView {
     /// The fields that are dropped or hashed; absent if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redact: Option<RedactedFields>,
-    /// Whether events are delivered. The journal doesn't retain events for a disabled sink.
+    /// Whether events are delivered. A disabled sink holds its events in the journal.
     pub enabled: bool,
     /// Unix time in ms at which the sink was created.
     pub created_at: u64,
@@ -271,6 +274,7 @@ redacted_debug!(SinkView {
     sink_id,
     org_id,
     sink_type,
+    destination_kind,
     filter,
     order,
     attempts_max,

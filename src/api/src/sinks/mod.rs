@@ -164,7 +164,7 @@ async fn delete_sink(
     delete(&api, &org, Part::Sink(sink), deletion).await
 }
 
-/// Pauses delivery to a sink. The journal doesn't retain events for a paused sink.
+/// Pauses delivery to a sink. A paused sink holds its events in the journal.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/sinks/{sink_id}/pause",

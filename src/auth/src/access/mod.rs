@@ -34,7 +34,7 @@ pub use listing::Listing;
 pub use peat_gateway_service::{
     Caller, HeldGrant, Named, Resource, SignedIn, authorize, unauthenticated,
 };
-pub use peat_gateway_state::description::Operation;
+pub use peat_gateway_state::operation::Operation;
 pub use secret::{Purpose, Secret};
 pub use standing::{Revalidation, TokenStanding};
 use usage::Usage;
