@@ -295,7 +295,7 @@ fn a_restore_keeps_the_fips_requirement_and_reports_the_older_keys() {
         scene.site.until("problems", |all| !reports("of formations")(all)).await;
 
         // An operator has the last word.
-        scene.shell("peat-gateway cluster settings --require-fips false --yes");
+        scene.shell("peat-gateway cluster settings --require-fips false");
         scene.restart(":").await;
         scene.shell("peat-gateway cluster backups --now");
         assert_eq!(scene.site.cli("cluster settings -o json").json()["require_fips"], false);
