@@ -128,7 +128,8 @@ impl Authenticator {
         });
     }
 
-    /// Returns the warning of [`Authenticator::admin_token_notice`] as a problem.
+    /// Returns a warning if this node accepted the admin token within the last hour even though a person or
+    /// group has the platform administrator role. Until then, the token is the normal way to sign in.
     pub async fn admin_token_problem(&self) -> Option<Problem> {
         let used_at = self.usage.admin_token_used_at.load(Ordering::Relaxed);
         let ago_ms = unix_ms().saturating_sub(used_at);

@@ -29,11 +29,11 @@ const SAMPLED_BYTES_MAX: u64 = 256 << 10;
 type SealedKey = ([u8; 16], SealedSecret);
 
 impl Documents {
-    /// Like [`Documents::get_decoded`]. With `at`, a Unix time in ms, it ignores `options` and returns the version that
-    /// was current then.
+    /// Like [`Documents::get`], with decoded content. A decrypted read has an audit entry of its own. With `at`, a Unix
+    /// time in ms, it ignores `options` and returns the version that was current then.
     ///
     /// # Errors
-    /// Also `version_not_kept`.
+    /// `not_found`, `version_not_kept`, and `decryption_failed` if the formation's key is missing or wrong.
     pub async fn get_as_of(
         &self,
         call: &Call,

@@ -7,7 +7,7 @@ use super::Documents;
 use crate::{Call, Error, Page, Reply};
 
 impl Documents {
-    /// Like [`Documents::list_changes`], and also returns whether earlier changes are retained.
+    /// Returns a document's changes with numbers less than `before`, newest first, and whether earlier ones are retained.
     pub async fn changes_page(
         &self,
         call: &Call,
