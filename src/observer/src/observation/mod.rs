@@ -350,7 +350,7 @@ impl<J: Journal> Observation<J> {
             replica.begin_message(self.store.aging(), self.output.committed());
             replica.record_images(needs_images);
             let is_kept = work(self, &mut replica)?;
-            self.apply_soft_deletion(link, document, &mut replica);
+            self.apply_soft_deletion(document, &mut replica);
             Ok(is_kept)
         }));
         match result {

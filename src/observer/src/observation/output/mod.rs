@@ -81,9 +81,7 @@ impl Output {
     pub(super) fn join_newest(&mut self) {
         let Some(newest) = self.items.pop_back() else { return };
         let fits = |item: &&mut Item| {
-            item.document == newest.document
-                && item.sender == newest.sender
-                && item.bytes + newest.bytes <= ITEM_BYTES_MAX
+            item.document == newest.document && item.bytes + newest.bytes <= ITEM_BYTES_MAX
         };
         match self.items.back_mut().filter(fits) {
             Some(item) => {

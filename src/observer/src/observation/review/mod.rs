@@ -32,7 +32,7 @@ use crate::document::event;
 use crate::document::replica::Replica;
 use crate::journal::Journal;
 use crate::moment::Moment;
-use crate::reply::{GATEWAY, LinkId};
+use crate::reply::GATEWAY;
 pub(super) use queue::Reviews;
 
 /// Maximum number of documents per call, after which the formation's frames get their turn.
@@ -228,7 +228,7 @@ impl<J: Journal> Observation<J> {
         self.with_replica(GATEWAY, document, |this, replica| {
             match (reason, request) {
                 (Some(reason), _) if replica.has_history() => {
-                    this.remove(GATEWAY, document, replica, reason)
+                    this.remove(document, replica, reason)
                 }
                 (_, Some(DocumentAction::Resolve(heads))) => {
                     this.resolve(document, replica, heads)?
@@ -246,7 +246,7 @@ impl<J: Journal> Observation<J> {
     fn erase(&mut self, document: &DocumentKey) -> Result<(), ReadError> {
         let mut replica = self.replica(document)?.unwrap_or_default();
         replica.record_images(false);
-        self.remove(GATEWAY, document, &mut replica, DeletionReason::Erased);
+        self.remove(document, &mut replica, DeletionReason::Erased);
         self.reviews.finish_request(document);
         self.stale.record(document, &replica, self.now.instant);
         self.replicas.put(document.clone(), replica, self.output.committed());
@@ -322,18 +322,13 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Deletes a document whose content has the mark of a soft deletion, if its policy or Peat's defaults say so.
-    pub(super) fn apply_soft_deletion(
-        &mut self,
-        link: LinkId,
-        document: &DocumentKey,
-        replica: &mut Replica,
-    ) {
+    pub(super) fn apply_soft_deletion(&mut self, document: &DocumentKey, replica: &mut Replica) {
         if self.reviews.maybe_marked.remove(document)
             && self.reviews.has_soft_deletes(document)
             && !replica.is_deleted()
             && replica.fields().is_soft_deleted()
         {
-            self.remove(link, document, replica, DeletionReason::SoftDeleted);
+            self.remove(document, replica, DeletionReason::SoftDeleted);
             // A new leader that finds only the mark would leave the document live.
             self.output.join_newest();
         }

@@ -281,10 +281,9 @@ impl<J: Journal> Observation<J> {
         })
     }
 
-    /// Deletes a document without a device's tombstone. `link` is the one whose message has caused that, or [`GATEWAY`].
+    /// Deletes a document on the gateway's own behalf.
     pub(in crate::observation) fn remove(
         &mut self,
-        link: LinkId,
         document: &DocumentKey,
         replica: &mut Replica,
         reason: DeletionReason,
@@ -306,7 +305,7 @@ impl<J: Journal> Observation<J> {
         let is_asked_for = self.reviews.policy(document).is_some_and(|policy| policy.soft_delete);
         deletion.keeps_history =
             (reason == DeletionReason::SoftDeleted && !is_asked_for).then_some(true);
-        self.delete(link, document, replica, event::unique_hash(), deletion, None);
+        self.delete(GATEWAY, document, replica, event::unique_hash(), deletion, None);
     }
 
     /// Deletes a document, with an event that has the change hash `hash`.
