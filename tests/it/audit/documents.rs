@@ -31,7 +31,7 @@ fn documents_are_found_and_show_who_changed_each_field_and_what_was_there_before
         lists(&fixture, &node).await;
 
         let get = |line: &str| fixture.json(&format!("document {line} --org acme"));
-        let changes = get("changes field orders:1");
+        let changes = get("history field orders:1 --changes");
         assert_eq!(column(&changes, "number"), [4, 3, 2, 1]);
         assert_eq!(changes[0]["received_from"], node.id().to_string());
         assert_eq!(item(&changes[2]["patches"], "path", json!(["status"]))["value"], "shipped");
@@ -71,7 +71,7 @@ fn documents_are_found_and_show_who_changed_each_field_and_what_was_there_before
         fixture.run("document get field orders:1 --org acme --heads 12").failed(4);
 
         let wrapped = get("fields field orders:2");
-        let changes = get("changes field orders:2");
+        let changes = get("history field orders:2 --changes");
         let origins = json!(column(&wrapped["fields"], "change"));
         assert_eq!(column(&origins, "hash"), column(&changes, "hash"));
         assert_eq!(wrapped["fields"][0]["before"], 1);

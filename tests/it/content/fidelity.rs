@@ -48,7 +48,7 @@ fn numbers_in_json_text_arrive_exactly_as_written() {
                 let path = format!("{FORMATION}/documents/{key}{route}");
                 assert_exact(&path, &api.get(&path).await.expect("a response").body);
             }
-            for verb in ["get", "changes"] {
+            for verb in ["get", "history --changes"] {
                 run(&format!("document {verb} field {key}"));
             }
             let path = format!("{FORMATION}/documents/{key}?fields=true");

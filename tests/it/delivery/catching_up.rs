@@ -85,7 +85,7 @@ fn a_rejected_snapshot_that_is_larger_than_a_command_becomes_a_dead_letter() {
         fixture.write(3, 2);
         fixture.wait_cursor(&sink, 7, 2).await;
         receiver.reject(None);
-        fixture.sink(&format!("letters redrive {sink} --all")).json();
+        fixture.sink(&format!("dead-letters redrive {sink} --all")).json();
         fixture.wait_cursor(&sink, 7, 0).await;
         assert!(receiver.events().iter().any(|event| event["patches"]["value"] == poison));
         assert_eq!(replayed(&receiver.events()).into_values().collect::<Vec<_>>(), [2, 2, 2]);

@@ -108,7 +108,7 @@ fn an_event_that_was_overtaken_while_it_was_rejected_is_not_skipped() {
         set_enabled(&fixture, &sink, false).await;
         redis.query(&["CONFIG", "SET", "proto-max-bulk-len", "9mb"]);
         set_enabled(&fixture, &sink, true).await;
-        fixture.sink(&format!("letters redrive {sink} --all"));
+        fixture.sink(&format!("dead-letters redrive {sink} --all"));
         fixture.wait_cursor(&sink, 2, 0).await;
         assert!(sequences(&redis).await.contains(&1));
     });

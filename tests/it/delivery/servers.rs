@@ -65,7 +65,7 @@ fn redis_entries_use_their_sequence_as_id_and_foreign_entries_cause_no_event_los
         fixture.wait_cursor(&sink, 7, 1).await;
         redis.query(&["CONFIG", "SET", "proto-max-bulk-len", "9mb"]);
         dropper.arm();
-        fixture.sink(&format!("letters redrive {sink} --all")).json();
+        fixture.sink(&format!("dead-letters redrive {sink} --all")).json();
         fixture.wait_cursor(&sink, 7, 0).await;
         assert_eq!((redis.events().await.len(), dropper.dropped()), (7, 2));
         fixture.sink(&format!("seek {sink} --to beginning")).json();

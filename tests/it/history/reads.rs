@@ -30,7 +30,8 @@ fn reads_survive_a_checkpoint_and_report_where_a_trimmed_history_starts() {
         let api = fixture.cluster.any();
         let url = fixture.cluster.nodes[0].url();
         let changes = || {
-            let command = ["document", "changes", "field", KEY, "--org", "acme", "-n", "1000"];
+            let command =
+                ["document", "history", "field", KEY, "--changes", "--org", "acme", "-n", "1000"];
             run(&[&command[..], &["-o", "json", "--url", &url]].concat())
         };
         fixture.update(&[(&writer, KEY)], 0..SHORT).await;

@@ -203,7 +203,7 @@ fn every_short_contact_makes_progress_until_the_backlog_is_complete() {
                 && link["sent_bytes"].as_u64() > Some(0),
             "{link}"
         );
-        let table = site.formation("links", &[]);
+        let table = site.command(&["device", "list", "field", "--links"]);
         let row = table.lines().nth(1).expect("a row").split_whitespace();
         assert!(row.take(4).eq(["unit-7", "connected", "-", "0"]), "{table}");
     });
