@@ -323,15 +323,26 @@ async fn node_that_comes_back_at_another_address_is_found_there() {
         cluster.configs[moved].initial_peers.clear();
         cluster.configs[moved].name = format!("moved {role:?}");
         cluster.start(moved).await;
-        let members = cluster.wait_members(3, 0).await;
         let node = cluster.handle(moved).node_id();
-        let found = members.iter().find(|member| member.node_id == node).unwrap();
-        assert_eq!((&found.peer_address, &found.name), (&address, &cluster.configs[moved].name));
+        let expected = (node, &address, &cluster.configs[moved].name);
+        // The others reach the node at its new address before the membership has that.
+        let end = std::time::Instant::now() + WAIT_TIMEOUT;
+        loop {
+            let members = cluster.wait_members(3, 0).await;
+            if members.iter().any(|one| (one.node_id, &one.peer_address, &one.name) == expected) {
+                break;
+            }
+            assert!(std::time::Instant::now() < end, "{members:#?}");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
         write(&cluster.handle(moved), &format!("from-{role:?}")).await.unwrap();
         cluster.wait_agreement().await;
     }
-    let entries = audit(&cluster.handle(0));
-    assert_eq!(count(&entries, AuditAction::UpdateMember), 2, "{entries:?}");
+    wait("both moves are audited", || {
+        let entries = audit(&cluster.handle(0));
+        if count(&entries, AuditAction::UpdateMember) == 2 { Ok(()) } else { Err(entries) }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
