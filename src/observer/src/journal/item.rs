@@ -2,7 +2,6 @@
 
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{AppId, DocumentKey, PublicKey};
-use peat_gateway_state::record::DeletionReason;
 use peat_gateway_trace::TraceContext;
 
 /// Consecutive events of one document: the pipeline's unit of work.
@@ -22,13 +21,4 @@ pub(crate) struct Item {
     pub sender: Option<PublicKey>,
     /// The item's trace, if tracing is on.
     pub trace: Option<TraceContext>,
-}
-
-impl Item {
-    /// Returns the device that sent one of the events. A soft deletion is the gateway's own event, although it shares
-    /// the item of the write that caused it.
-    pub(crate) fn sender_of(&self, event: &NewEvent) -> Option<PublicKey> {
-        let reason = event.deletion().map(|deletion| deletion.reason);
-        self.sender.filter(|_| reason != Some(DeletionReason::SoftDeleted))
-    }
 }

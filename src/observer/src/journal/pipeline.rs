@@ -270,27 +270,28 @@ impl<J: Journal> Pipeline<J> {
         let mut batches: Vec<DocumentBatch> = Vec::new();
         let includes_senders = self.proposer.journal.version() >= IDENTITY_FROM;
         for item in items {
+            let mut events = Vec::with_capacity(item.events.len());
             for event in &item.events {
-                let sender = item.sender_of(event).filter(|_| includes_senders);
-                let event = match self.sequenced(item, event).await? {
-                    Ok(event) => event,
+                match self.sequenced(item, event).await? {
+                    Ok(event) => events.push(event),
                     Err(rejection) => return Ok(Err(rejection)),
-                };
-                match batches.last_mut() {
-                    Some(last)
-                        if last.app_id == item.app
-                            && last.document == item.document
-                            && last.sender == sender =>
-                    {
-                        last.events.push(event);
-                    }
-                    _ => batches.push(DocumentBatch {
-                        app_id: item.app.clone(),
-                        document: item.document.clone(),
-                        events: vec![event],
-                        sender,
-                    }),
                 }
+            }
+            let sender = item.sender.filter(|_| includes_senders);
+            match batches.last_mut() {
+                Some(last)
+                    if last.app_id == item.app
+                        && last.document == item.document
+                        && last.sender == sender =>
+                {
+                    last.events.extend(events);
+                }
+                _ => batches.push(DocumentBatch {
+                    app_id: item.app.clone(),
+                    document: item.document.clone(),
+                    events,
+                    sender,
+                }),
             }
         }
         let count: usize = batches.iter().map(|batch| batch.events.len()).sum();

@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::fleet::Fleet;
 use super::random::Below as _;
 use crate::document::aging::Aging;
+use crate::journal::pipeline::ITEM_BYTES_MAX;
 use crate::observation::versions::Transport;
 
 const START_MS: u64 = 1_700_000_000_000;
@@ -83,20 +84,22 @@ fn a_soft_deletion_can_be_undone_even_after_a_failover_and_with_an_earlier_time(
     }
 }
 
-/// The mark and the deletion were two items, and a leader that committed only the first left the document live.
+/// The mark and the deletion are two items, and a leader may commit only the first.
 #[test]
-fn a_soft_deletion_survives_a_failover_at_any_point() {
+fn a_soft_deletion_survives_failovers_at_any_point() {
     for transport in [Transport::Snapshot, Transport::Sync] {
-        for commits in 0..3 {
+        for (commits, bytes) in (0..3).flat_map(|commits| [(commits, 0), (commits, ITEM_BYTES_MAX)])
+        {
             let mut fleet = fleet(transport);
             fleet.connect(0);
             fleet.recreate_at(0, "kept", START_MS);
             fleet.commits_left = commits;
-            fleet.put(0, "_deleted", true.into());
+            fleet.put_all(0, [("padding", "x".repeat(bytes).into()), ("_deleted", true.into())]);
+            fleet.fail_over();
             fleet.fail_over();
             fleet.connect(0);
             fleet.settle();
-            assert_eq!(fleet.replayed(), Value::Null, "after {commits} commits");
+            assert_eq!(fleet.replayed(), Value::Null, "{bytes} bytes, after {commits} commits");
         }
     }
 }

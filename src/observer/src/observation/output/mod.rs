@@ -7,7 +7,6 @@ use std::collections::VecDeque;
 use peat_gateway_state::ids::DocumentKey;
 
 use crate::journal::item::Item;
-use crate::journal::pipeline::ITEM_BYTES_MAX;
 use crate::memory::{Charge, MemoryBudget, Usage};
 use crate::reply::{LinkId, SyncReply};
 use pending_replies::PendingReplies;
@@ -75,22 +74,6 @@ impl Output {
         self.charge.add(item.bytes);
         self.uncommitted.push_back(Uncommitted { ticket: item.ticket, bytes: item.bytes });
         self.items.push_back(item);
-    }
-
-    /// Joins the two newest items, so that they are committed together, if they are about one document and fit one item.
-    pub(super) fn join_newest(&mut self) {
-        let Some(newest) = self.items.pop_back() else { return };
-        let fits = |item: &&mut Item| {
-            item.document == newest.document && item.bytes + newest.bytes <= ITEM_BYTES_MAX
-        };
-        match self.items.back_mut().filter(fits) {
-            Some(item) => {
-                item.ticket = newest.ticket;
-                item.bytes += newest.bytes;
-                item.events.extend(newest.events);
-            }
-            None => self.items.push_back(newest),
-        }
     }
 
     /// Takes the next item for the pipeline, in order.

@@ -53,23 +53,27 @@ impl<J: Journal> Observation<J> {
     /// The committed state can't be read.
     pub(crate) fn read_policies(&mut self, now: Moment) -> Result<(), ReadError> {
         self.now = now;
-        let requests = query::document_requests(
-            &*self.store.journal.view(),
-            &self.store.org,
-            &self.store.app,
-        )?;
+        let view = self.store.journal.view();
+        let requests = query::document_requests(&*view, &self.store.org, &self.store.app)?;
+        let policies = query::collection_policies(&*view, &self.store.org, &self.store.app)?;
+        drop(view);
+        let is_first = !self.reviews.has_read_policies();
+        let was_ignoring = self.reviews.any_policy(|policy| policy.ignore);
+        let has_changed = self.reviews.set_policies(policies);
+        if is_first && self.reviews.has_any_soft_deletes() {
+            self.resume_soft_deletion()?;
+        }
         self.reviews.set_requests(requests);
         // Before any further message, whose events the state would take for ones from before the erasure.
         for document in self.reviews.erasures() {
             self.erase(&document)?;
         }
+        if !has_changed {
+            return Ok(());
+        }
         let view = self.store.journal.view();
         let org = &self.store.org;
         let app = &self.store.app;
-        let was_ignoring = self.reviews.any_policy(|policy| policy.ignore);
-        if !self.reviews.set_policies(query::collection_policies(&*view, org, app)?) {
-            return Ok(());
-        }
         if was_ignoring {
             self.devices.check_all(now.instant);
         }
@@ -329,8 +333,25 @@ impl<J: Journal> Observation<J> {
             && replica.fields().is_soft_deleted()
         {
             self.remove(document, replica, DeletionReason::SoftDeleted);
-            // A new leader that finds only the mark would leave the document live.
-            self.output.join_newest();
+        }
+    }
+
+    /// Applies the mark of a soft deletion whose event an earlier leader has not committed.
+    ///
+    /// The write with the mark and the deletion may be in different commands. No device resends a committed write, so the
+    /// document would stay live. A formation's items are committed in order, which leaves only the one that was written last.
+    /// That holds for the next leader too if this comes before any other item.
+    fn resume_soft_deletion(&mut self) -> Result<(), ReadError> {
+        let mut newest = None;
+        self.store.scan(|document, head| {
+            newest = newest.take().max(Some((head.sequence, head.deleted, document)));
+        })?;
+        match newest {
+            Some((_, false, document)) if self.reviews.has_soft_deletes(&document) => {
+                self.reviews.maybe_marked.insert(document.clone());
+                self.with_replica(GATEWAY, &document, |_, _| Ok(true))
+            }
+            _ => Ok(()),
         }
     }
 }

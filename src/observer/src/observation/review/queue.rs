@@ -84,6 +84,10 @@ impl Reviews {
         true
     }
 
+    pub(super) fn has_read_policies(&self) -> bool {
+        self.policies.is_some()
+    }
+
     /// Schedules a stored document.
     pub(super) fn add(&mut self, document: &DocumentKey, head: &Document, now: u64) {
         let changed_at = self.policies.as_ref().map_or(0, |policies| policies.changed_at);
@@ -252,6 +256,11 @@ impl Reviews {
 
     pub(crate) fn expires_unheld(&self, document: &DocumentKey) -> bool {
         self.policy(document).is_some_and(|policy| policy.expire_unheld)
+    }
+
+    pub(super) fn has_any_soft_deletes(&self) -> bool {
+        self.policies.as_ref().is_some_and(CollectionPolicies::has_peat_defaults)
+            || self.any_policy(|policy| policy.soft_delete)
     }
 
     pub(crate) fn has_soft_deletes(&self, document: &DocumentKey) -> bool {

@@ -210,8 +210,18 @@ impl Fleet {
 
     /// Writes another field on top of the device's history.
     pub(super) fn put(&mut self, at: usize, field: &str, value: automerge::ScalarValue) {
-        let document = self.devices[at].document.as_mut().unwrap();
-        document.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, field, value)).unwrap();
+        self.put_all(at, [(field, value)]);
+    }
+
+    /// Sets several fields in one change.
+    pub(super) fn put_all<const N: usize>(
+        &mut self,
+        at: usize,
+        fields: [(&str, automerge::ScalarValue); N],
+    ) {
+        let mut change = self.devices[at].document.as_mut().unwrap().transaction();
+        fields.into_iter().for_each(|(field, value)| change.put(ROOT, field, value).unwrap());
+        change.commit();
         self.report(at, false);
     }
 
