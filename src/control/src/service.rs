@@ -242,6 +242,7 @@ impl Resources {
         let nodes = Nodes::new(store.clone(), cluster.clone(), rejections.clone());
         let port_range = PortRange::new(store.clone(), mesh_addresses.clone());
         let upgrades = Upgrades::new(cluster.clone());
+        let keys = Keys::new(store.clone(), keyring.clone());
         let checkpoints = Checkpoints::new(store.clone(), keyring.clone());
         let restore = Restore::new(checkpoints.clone(), upgrades.clone());
         let formations = Formations::new(
@@ -317,10 +318,10 @@ impl Resources {
             ),
             audit: Audit::new(store.clone(), authenticator.clone(), access_log.clone()),
             checkpoints,
-            audit_forwarding: AuditForwarding::new(store.clone(), keyring.clone(), sink_settings),
+            audit_forwarding: AuditForwarding::new(store.clone(), keyring, sink_settings),
             members: Members::new(store.clone(), cluster.clone()),
-            settings: ReplicatedSettings::new(store.clone(), cluster.clone()),
-            keys: Keys::new(store.clone(), keyring),
+            settings: ReplicatedSettings::new(store.clone(), cluster.clone(), keys.clone()),
+            keys,
             moves: Moves::new(store.clone(), cluster.clone(), rejections.clone()),
             snapshots: Snapshots::new(cluster, rejections.clone()),
             jobs: Jobs::new(store, nodes.clone()),

@@ -248,6 +248,7 @@ where
         providers: service.providers.clone(),
         devices: service.devices.clone(),
         documents: service.documents.clone(),
+        keys: service.keys.clone(),
         backups: backups.control.clone(),
         configured_keys,
         generated_key: keyring::generated(&config),

@@ -291,7 +291,7 @@ fn a_restore_keeps_the_fips_requirement_and_reports_the_older_keys() {
 
         let reports = |text: &'static str| move |all: &Value| all.to_string().contains(text);
         scene.site.until("problems", reports("authorities of formations")).await;
-        scene.site.json("formation rotate field --secret --authority --yes");
+        scene.site.json("formation rotate field --secret --authority --emergency --yes");
         scene.site.until("problems", |all| !reports("of formations")(all)).await;
 
         // An operator has the last word.

@@ -7,8 +7,8 @@ use super::work::{ApplyContext, Decided};
 use crate::command::security_settings::ChangeSecuritySettings;
 use crate::keys::OwnedRow;
 use crate::outcome::Outcome;
-use crate::query::generated_keys::fingerprints;
 use crate::query::security_settings::{requires_fips, security_settings};
+use crate::query::{KeyKind, visible_keys};
 use crate::space::Space;
 use crate::version_gates::SAFE_DEFAULTS_FROM;
 
@@ -26,7 +26,15 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangeSecuritySetting
     }
     work.rows.put_record(Space::Cluster, OwnedRow::SecuritySettings.key(None), &settings)?;
     if requires_fips(&work.rows)? != required_fips && work.has_version(SAFE_DEFAULTS_FROM)? {
-        let old = if required_fips { BTreeSet::new() } else { fingerprints(&work.rows, now)? };
+        let mut old = BTreeSet::new();
+        if !required_fips {
+            old.extend(command.encrypted_keys.unwrap_or_default());
+            let visible = visible_keys(&work.rows, now)?;
+            // A cluster that has only its own data keys is new, and has nothing to convert.
+            if !old.is_empty() || visible.iter().any(|key| key.kind != KeyKind::DataKeys) {
+                old.extend(visible.iter().map(|key| key.fingerprint));
+            }
+        }
         let row = OwnedRow::KeysBeforeFips.key(None);
         if old.is_empty() {
             work.rows.delete(Space::Cluster, row)?;

@@ -96,6 +96,10 @@ impl Extension {
                 RECOVERY_LOG_FROM
             }
             Self::ChangeDocument(ChangeDocument { terms: Some(_), .. }) => ERASURE_RECORDS_FROM,
+            Self::ChangeSecuritySettings(ChangeSecuritySettings {
+                encrypted_keys: Some(_),
+                ..
+            }) => SAFE_DEFAULTS_FROM,
             Self::ChangeSecuritySettings(_) => SECURITY_SETTINGS_FROM,
             Self::RecordUptime(_) => UPTIME_FROM,
             Self::SetPolicies(SetPolicies { peat_defaults: Some(_), .. }) => SAFE_DEFAULTS_FROM,

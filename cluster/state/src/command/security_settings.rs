@@ -10,4 +10,7 @@ pub struct ChangeSecuritySettings {
     /// Each setting's name and its value as JSON; `None` resets it.
     #[n(0)]
     pub changes: Vec<(String, Option<String>)>,
+    /// The fingerprints of the encrypted keys that are in use, if the change requires the FIPS build. Since version 12.
+    #[n(1)]
+    pub encrypted_keys: Option<Vec<u64>>,
 }

@@ -19,7 +19,7 @@ mod evidence;
 pub(crate) mod expiry;
 mod formation;
 pub(crate) mod formation_settings;
-pub(crate) mod generated_keys;
+mod generated_keys;
 mod history;
 mod import;
 mod ingress;
@@ -86,7 +86,7 @@ pub use formation::{
     link_settings, mesh_id_owner, peer, peers, shared_port_key,
 };
 pub use formation_settings::formation_settings;
-pub use generated_keys::{GeneratedKey, KeyKind, keys_before_fips};
+pub use generated_keys::{GeneratedKey, KeyKind, keys_before_fips, visible_keys};
 pub use history::{
     IndexedChange, change_sequence, document_base, document_checkpoint, document_content,
     document_state, history_usage, history_usages, scan_change_index, scan_changes,

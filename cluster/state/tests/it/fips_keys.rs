@@ -1,21 +1,23 @@
-//! A key is reported from the moment at which the FIPS build becomes required, until it is replaced.
+//! A key is reported from the moment at which the FIPS build becomes required, until it stops working.
 
 use peat_gateway_state::Command;
 use peat_gateway_state::command::{ChangeSecuritySettings, *};
-use peat_gateway_state::query::{KeyKind, keys_before_fips};
+use peat_gateway_state::query::{KeyKind, keys_before_fips, visible_keys};
 
 use crate::callers::{id, prepared};
-use crate::support::make::{self, app, hash, org};
+use crate::support::make::{self, hash};
 use crate::support::{Cluster, enroll};
 
 fn require(is_required: bool) -> Command {
     let changes = [("require_fips".to_owned(), Some(is_required.to_string()))].into();
-    Extension::ChangeSecuritySettings(ChangeSecuritySettings { changes }).into()
+    Extension::ChangeSecuritySettings(ChangeSecuritySettings { changes, encrypted_keys: None })
+        .into()
 }
 
 fn old_keys(cluster: &Cluster) -> Vec<KeyKind> {
-    let keys = keys_before_fips(&cluster.rows, cluster.now).expect("readable");
-    keys.iter().map(|key| key.kind).collect()
+    let old = keys_before_fips(&cluster.rows).expect("readable");
+    let keys = visible_keys(&cluster.rows, cluster.now).expect("readable");
+    keys.iter().filter(|key| old.contains(&key.fingerprint)).map(|key| key.kind).collect()
 }
 
 #[test]
@@ -27,36 +29,33 @@ fn each_key_is_reported_until_it_is_replaced() {
     let mut expected = old_keys(&cluster);
 
     // Neither new keys nor a repeated setting change the list.
-    cluster.done(make::create_formation("acme", "beta", "0000BE7A"));
     cluster.done(enroll::create_token("acme", "alpha", "t2", None));
     cluster.done(require(true));
     assert_eq!(old_keys(&cluster), expected);
 
-    let rotate_token = ChangeAccess::RotateApiToken(RotateApiToken {
-        id: id("acme:T"),
-        expected_revision: None,
-        secret_hash: hash("new"),
-        valid_for_ms: 9000,
-        overlap_ms: 0,
-    });
+    let rotate_token = |secret, overlap_ms| {
+        let rotate = RotateApiToken {
+            id: id("acme:T"),
+            expected_revision: None,
+            secret_hash: hash(secret),
+            valid_for_ms: 9000,
+            overlap_ms,
+        };
+        Command::from(ChangeAccess::RotateApiToken(rotate))
+    };
+    // The old keys still work after these.
+    for beginning in [rotate_token("second", 5000), make::begin_rewrap("new")] {
+        cluster.done(beginning);
+        assert_eq!(old_keys(&cluster), expected);
+    }
     for (replacement, kind) in [
         (enroll::revoke_token("acme", "t1"), KeyKind::EnrollmentToken),
-        (rotate_token.into(), KeyKind::ApiToken),
-        (make::begin_rewrap("new"), KeyKind::DataKeys),
+        (rotate_token("third", 0), KeyKind::ApiToken),
     ] {
         cluster.done(replacement);
         expected.remove(expected.iter().position(|one| *one == kind).expect("it was reported"));
         assert_eq!(old_keys(&cluster), expected, "{kind:?}");
     }
-    let mut secret = RotationStart::new(make::sealed(2));
-    secret.previous_genesis = Some(make::sealed(2));
-    let rotation =
-        ChangeTrust::new((org("acme"), app("alpha")), TrustChange::StartRotation(secret.into()));
-    cluster.done(Extension::ChangeTrust(rotation).into());
-    assert!(expected.contains(&KeyKind::FormationSecret));
-    expected.retain(|kind| *kind != KeyKind::FormationSecret);
-    assert_eq!(old_keys(&cluster), expected);
-    assert!(expected.contains(&KeyKind::FormationAuthority));
 
     cluster.done(require(false));
     assert_eq!(old_keys(&cluster), []);

@@ -15,7 +15,11 @@ const MINUTE_MS: u64 = 60_000;
 fn set(user_minutes: Option<u64>, admin_minutes: Option<u64>) -> Command {
     let changes = [("session_idle_ms", user_minutes), ("admin_session_idle_ms", admin_minutes)]
         .map(|(name, minutes)| (name.to_owned(), minutes.map(|n| (n * MINUTE_MS).to_string())));
-    Extension::ChangeSecuritySettings(ChangeSecuritySettings { changes: changes.into() }).into()
+    Extension::ChangeSecuritySettings(ChangeSecuritySettings {
+        changes: changes.into(),
+        encrypted_keys: None,
+    })
+    .into()
 }
 
 /// Returns a cluster with one session, whose holder has this role through a group.

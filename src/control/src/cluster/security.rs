@@ -4,7 +4,6 @@ use peat_gateway_api_types::invisible_chars::has_invisible;
 use peat_gateway_api_types::query::NoticeQuery;
 use peat_gateway_api_types::{Banner, SecuritySettings, SignInNotice, Strict, check_ranges};
 use peat_gateway_cluster::{NodeStatus, is_fips_build};
-use peat_gateway_state::command::{ChangeSecuritySettings, Extension};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::{notice_id, requires_fips, security_settings};
 use serde::Deserialize as _;
@@ -46,8 +45,7 @@ impl ReplicatedSettings {
         }
         let change =
             |(name, value): (String, Value)| (name, (!value.is_null()).then(|| value.to_string()));
-        let command = ChangeSecuritySettings { changes: patch.into_iter().map(change).collect() };
-        let command = Extension::ChangeSecuritySettings(command).into();
+        let command = self.keys.security_command(patch.into_iter().map(change).collect()).await?;
         let index = self.store.propose(call, command).await?.index;
         read(&self.store.read_since(index).await?)
     }

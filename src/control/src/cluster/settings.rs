@@ -7,6 +7,7 @@ use peat_gateway_state::record::ClusterSettings;
 use peat_gateway_state::{Command, query};
 
 use crate::access::{Operation, Resource, authorize};
+use crate::keys::Keys;
 use crate::store::Store;
 use crate::{Call, Cluster, Error, Kind, Reply, Snapshot};
 
@@ -15,11 +16,12 @@ use crate::{Call, Cluster, Error, Kind, Reply, Snapshot};
 pub struct ReplicatedSettings {
     pub(crate) store: Store,
     pub(super) cluster: Arc<dyn Cluster>,
+    pub(super) keys: Keys,
 }
 
 impl ReplicatedSettings {
-    pub(crate) fn new(store: Store, cluster: Arc<dyn Cluster>) -> Self {
-        Self { store, cluster }
+    pub(crate) fn new(store: Store, cluster: Arc<dyn Cluster>, keys: Keys) -> Self {
+        Self { store, cluster, keys }
     }
 
     /// Returns the cluster's settings.

@@ -1,5 +1,6 @@
 //! Reports encryption key status and re-wraps secrets under another key.
 
+mod before_fips;
 pub mod rewrap;
 
 use std::collections::BTreeMap;

@@ -3,6 +3,7 @@
 mod audit;
 mod enrollment;
 mod events;
+mod fips_keys;
 mod formations;
 mod keys;
 mod presence;

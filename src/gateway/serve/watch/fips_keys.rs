@@ -1,16 +1,12 @@
 //! Publishes the keys from before a FIPS conversion in every node's problems.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use peat_gateway_control::expiry_time;
-use peat_gateway_control::providers::{Definition, ProviderKind};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind, TenantProblem};
-use peat_gateway_state::ids::{OrgId, ScopedId};
-use peat_gateway_state::query::{GeneratedKey, KeyKind, keys_before_fips};
-use peat_gateway_state::record::Provider;
-use peat_gateway_state::{ReadError, Reader, query};
+use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::query::{GeneratedKey, KeyKind};
 
 use super::Context;
 
@@ -24,9 +20,9 @@ const INTERVAL_FACTOR: u32 = 100;
 const NAMED_MAX: usize = 10;
 
 /// Keeps the problems up to date for as long as it is polled.
-pub(super) async fn watch(Context { handle, problems, .. }: Context) {
+pub(super) async fn watch(Context { keys, problems, .. }: Context) {
     let refresh = async move || {
-        let found = handle.query_local(read).await?;
+        let found = group(keys.before_fips().await?);
         let notice = Diagnosis::new(
             "keys from before the FIPS conversion are in use",
             "see `peat-gateway problems`",
@@ -40,25 +36,19 @@ pub(super) async fn watch(Context { handle, problems, .. }: Context) {
 }
 
 /// Returns one problem for each owner and kind of key.
-fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
-    let mut names: BTreeMap<_, Vec<String>> = BTreeMap::new();
-    for key in keys_before_fips(view, expiry_time(view)?)? {
-        if key.kind != KeyKind::ProviderSecret || is_of_saml(view, &key)? {
-            names.entry((key.org_id, key.kind)).or_default().push(key.name);
-        }
+fn group(keys: Vec<GeneratedKey>) -> Vec<TenantProblem> {
+    let mut names: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
+    for key in keys {
+        names.entry((key.org_id, key.kind)).or_default().insert(key.name);
     }
-    Ok(names.iter().map(|((org, kind), names)| problem(org.as_ref(), *kind, names)).collect())
-}
-
-fn is_of_saml(view: &dyn Reader, key: &GeneratedKey) -> Result<bool, ReadError> {
-    let id = ScopedId { org: key.org_id.clone(), id: key.name.clone() };
-    let Some(provider) = query::scoped::<Provider>(view, &id)? else { return Ok(false) };
-    let definition = serde_json::from_str::<Definition>(&provider.settings);
-    Ok(definition.is_ok_and(|definition| definition.protocol.kind() == ProviderKind::Saml))
+    let problems = names.into_iter();
+    problems
+        .map(|((org, kind), names)| problem(org.as_ref(), kind, &Vec::from_iter(names)))
+        .collect()
 }
 
 fn problem(org: Option<&OrgId>, kind: KeyKind, names: &[String]) -> TenantProblem {
-    let rotate = "run `peat-gateway formation rotate --secret --authority` for each";
+    let rotate = "run `peat-gateway formation rotate --secret --authority` for each, and finish the rotation";
     let (what, remedy) = match kind {
         KeyKind::DataKeys => {
             ("data keys", "give every node a new key, and run `peat-gateway keys rotate`")
@@ -68,9 +58,10 @@ fn problem(org: Option<&OrgId>, kind: KeyKind, names: &[String]) -> TenantProble
         KeyKind::EnrollmentToken => ("enrollment tokens", "create new ones, and revoke these"),
         KeyKind::ApiToken => ("API tokens", "rotate or delete them"),
         KeyKind::ScimToken => ("SCIM tokens of providers", "issue new ones"),
-        KeyKind::ProviderSecret => ("SAML keys of providers", "rotate them"),
+        KeyKind::SamlKey => ("SAML keys of providers", "rotate them"),
         KeyKind::SinkSecret => ("signing secrets of sinks", "set new ones"),
         KeyKind::NotifierSecret => ("signing secrets of notifiers", "set new ones"),
+        KeyKind::ForwardingSecret => ("signing secrets of audit forwarding", "set new ones"),
     };
     let mut cause = format!("{what} are older than the requirement of the FIPS build");
     if kind != KeyKind::DataKeys {

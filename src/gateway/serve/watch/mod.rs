@@ -34,6 +34,7 @@ use peat_gateway_cluster::Handle;
 use peat_gateway_control::devices::Devices;
 use peat_gateway_control::documents::Documents;
 use peat_gateway_control::documents::completeness::Completeness;
+use peat_gateway_control::keys::Keys;
 use peat_gateway_control::providers::Providers;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::Keyring;
@@ -51,6 +52,7 @@ pub(super) struct Context {
     pub providers: Providers,
     pub devices: Devices,
     pub documents: Documents,
+    pub keys: Keys,
     pub backups: Option<Arc<BackupControl>>,
     /// The keys that the configuration names.
     pub configured_keys: Option<Keyring>,

@@ -47,7 +47,7 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     samples.add_variants(&[change.clone(), Extension::ReportLinks(reports)]);
     samples.add_variants(&[Command::Extension(change)]);
     let changes = vec![("a_ms".to_owned(), Some("1".to_owned())), ("b".to_owned(), None)];
-    let security = ChangeSecuritySettings { changes: changes.clone() };
+    let security = ChangeSecuritySettings { changes: changes.clone(), encrypted_keys: None };
     samples.add("full", &security);
     samples.add_variants(&[Extension::ChangeSecuritySettings(security)]);
     let settings = ChangeFormationSettings { org_id: org("acme"), app_id: app("alpha"), changes };

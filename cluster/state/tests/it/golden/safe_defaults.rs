@@ -42,4 +42,6 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add("keeps-history", &deletion);
     let log = RecoveryLog { requires_fips: Some(true), ..RecoveryLog::default() };
     samples.add("requires-fips", &log);
+    let require = ChangeSecuritySettings { changes: Vec::new(), encrypted_keys: Some(vec![7]) };
+    samples.add("encrypted-keys", &require);
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use peat_gateway_host::problems::Diagnosis;
-use peat_gateway_state::command::{ChangeRecovery, ChangeSecuritySettings, Extension};
+use peat_gateway_state::command::ChangeRecovery;
 use peat_gateway_state::query::REQUIRE_FIPS;
 use peat_gateway_state::record::{RecoveryFact, RecoveryLog as Content, RecoveryRecord, Sighting};
 use peat_gateway_state::version_gates::{APPROVED_FORMS_FROM, LINEAGE_FROM, RECOVERY_LOG_FROM};
@@ -20,6 +20,7 @@ use super::survey::{Expectation, Other};
 use super::write::Destination;
 use super::{file, propose};
 use crate::audit::Checkpoints;
+use crate::keys::Keys;
 use crate::store::Store;
 use crate::{Error, Kind};
 
@@ -155,7 +156,7 @@ impl Replayer {
             if expected.version < APPROVED_FORMS_FROM {
                 return Ok(Some(too_old(expected)));
             }
-            require_fips(store).await?;
+            require_fips(&self.checkpoints).await?;
         }
         for &(record, source) in &plan.records {
             let snapshot = store.read_local().await?;
@@ -217,10 +218,10 @@ impl Replayer {
     }
 }
 
-async fn require_fips(store: &Store) -> Result<(), Error> {
+async fn require_fips(Checkpoints { store, keyring, .. }: &Checkpoints) -> Result<(), Error> {
     let changes = [(REQUIRE_FIPS.to_owned(), Some(true.to_string()))].into();
-    let command = Extension::ChangeSecuritySettings(ChangeSecuritySettings { changes });
-    store.propose_envelope(&Envelope::new(store.node_actor(), command.into())).await.map(drop)
+    let command = Keys::new(store.clone(), keyring.clone()).security_command(changes).await?;
+    store.propose_envelope(&Envelope::new(store.node_actor(), command)).await.map(drop)
 }
 
 fn too_old(expected: &Expectation) -> Diagnosis {

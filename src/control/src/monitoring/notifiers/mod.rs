@@ -57,9 +57,9 @@ const NAME_BYTES_MAX: usize = 64;
 
 /// What is encrypted. Whoever knows the URL of a chat's webhook can post to it.
 #[derive(Serialize, Deserialize)]
-struct Endpoint {
+pub(crate) struct Endpoint {
     url: SecretText,
-    credentials: SinkCredentials,
+    pub(crate) credentials: SinkCredentials,
 }
 
 /// Manages notifiers, and runs them on the leader.
