@@ -82,10 +82,9 @@ fn dependencies_point_one_way() {
     assert_eq!(ours("peat-gateway-state"), set(&["peat-gateway-crypto"]));
     assert_eq!(ours("peat-gateway-proto"), BTreeSet::new());
     assert_eq!(ours("peat-gateway-mesh"), set(&["peat-gateway-crypto"]));
-    assert_eq!(ours("peat-gateway-identity-types"), BTreeSet::new());
     assert_eq!(
         ours("peat-gateway-identity"),
-        set(&["peat-gateway-crypto", "peat-gateway-identity-types"])
+        set(&["peat-gateway-api-types", "peat-gateway-crypto"])
     );
     assert_eq!(
         ours("peat-gateway-materialized"),
@@ -95,24 +94,18 @@ fn dependencies_point_one_way() {
     assert_eq!(ours("peat-gateway-jepsen"), set(&["peat-gateway-harness"]));
     assert_eq!(ours("peat-gateway-harness"), BTreeSet::new());
     assert_eq!(ours("peat-gateway-scim"), BTreeSet::new());
-    assert_eq!(ours("peat-gateway-metrics"), BTreeSet::new());
     // Programs that use the client must not have to build RocksDB.
     assert_eq!(
         ours("peat-gateway-client"),
         set(&["peat-gateway-api-types", "peat-gateway-crypto"])
     );
-    assert_eq!(
-        ours("peat-gateway-api-types"),
-        set(&["peat-gateway-crypto", "peat-gateway-identity-types", "peat-gateway-state"])
-    );
-    assert_eq!(ours("peat-gateway-trace"), BTreeSet::new());
+    assert_eq!(ours("peat-gateway-api-types"), set(&["peat-gateway-crypto", "peat-gateway-state"]));
     assert_eq!(ours("peat-gateway-host"), set(&["peat-gateway-crypto"]));
     let below = set(&[
         "peat-gateway-crypto",
         "peat-gateway-host",
         "peat-gateway-proto",
         "peat-gateway-state",
-        "peat-gateway-trace",
     ]);
     assert_eq!(ours("peat-gateway-cluster"), below);
     let packages = metadata["packages"].as_array().expect("packages");
@@ -141,15 +134,14 @@ fn dependencies_point_one_way() {
         found
     };
     assert!(reachable("api").contains("rocksdb"), "indirect dependencies aren't found");
-    for package in ["client", "config", "console", "documents", "host", "mesh-node", "net"] {
+    for package in ["client", "config", "documents", "host", "keys", "net", "s3"] {
         assert!(!reachable(package).contains("rocksdb"), "{package} has to build RocksDB");
     }
     assert!(!reachable("auth").contains("peat-gateway-cdc"), "access control depends on sinks");
-    assert!(!reachable("service").contains("peat-gateway-auth"), "the base depends on use cases");
     // A change to the server must not rebuild its clients.
-    for client in ["cli", "dev", "mesh-node"] {
+    for client in ["cli", "dev"] {
         let used = reachable(client);
-        for server in ["api", "auth", "cdc", "control", "ingress", "observer", "service"] {
+        for server in ["api", "auth", "cdc", "control", "observer"] {
             assert!(
                 !used.contains(&format!("peat-gateway-{server}")),
                 "{client} depends on {server}"
@@ -180,9 +172,8 @@ fn naming(folder: &str, texts: &[&str]) -> Vec<PathBuf> {
 fn api_types_limits_and_rejection_counts_are_independent_of_http() {
     let http = naming("src/api/src/convert", &["axum", "hyper::", "hyper_util", "tower::"]);
     assert!(http.is_empty(), "conversions must not depend on HTTP: {http:#?}");
-    for server in ["src/auth/src", "src/cdc/src", "src/control/src", "src/service/src"] {
-        let mut schemas = naming(server, &["ToSchema"]);
-        schemas.retain(|path| !path.iter().any(|part| part == "compat"));
+    for server in ["src/auth/src", "src/cdc/src", "src/control/src"] {
+        let schemas = naming(server, &["ToSchema"]);
         assert!(schemas.is_empty(), "API types belong in src/api-types: {schemas:#?}");
     }
     let rules: [(&[&str], &str); 3] = [
@@ -262,7 +253,7 @@ fn error_codes_in(path: &Path) -> Vec<String> {
 
 #[test]
 fn every_error_code_has_a_row_in_the_reference() {
-    let mut codes: BTreeSet<String> = ["src/api", "src/auth", "src/control", "src/service"]
+    let mut codes: BTreeSet<String> = ["src/api", "src/auth", "src/control"]
         .iter()
         .flat_map(|folder| files(&root().join(folder), "rs"))
         .chain([root().join("cluster/src/membership.rs")])

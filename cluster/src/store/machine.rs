@@ -62,7 +62,7 @@ impl Machine {
         let core = self.core.clone();
         let applier = self.applier.clone();
         let persistence = self.persistence.clone();
-        let started_at = peat_gateway_trace::now();
+        let started_at = peat_gateway_host::trace::now();
         let applied = blocking(move || applier.apply_entries(&core, &persistence.turns, &entries));
         let results = applied.await.map_err(|_| StoreError::Panicked("the state machine"))??;
         let batch = started_at.map(|started_at| AppliedBatch {

@@ -6,6 +6,7 @@
 pub mod audit;
 pub mod derived_names;
 pub mod exact_json;
+pub mod identity;
 pub mod invisible_chars;
 pub mod join;
 mod natural_order;

@@ -15,7 +15,7 @@ use futures_util::FutureExt;
 use peat_gateway_control::rejections::{FailedRequest, RequestIds};
 use peat_gateway_control::requests::limits::Effect;
 use peat_gateway_control::{Caller, Error, Kind};
-use peat_gateway_trace::scoped;
+use peat_gateway_host::trace::scoped;
 
 use super::auth::{DEVICES, authenticate};
 use super::client_certificate::use_forwarded;

@@ -1,6 +1,6 @@
 //! Totals of per-organization metrics. They identify no tenant, so alerts work for a scraper without a token.
 
-use peat_gateway_metrics::{Definition, catalog};
+use peat_gateway_host::metrics::{Definition, catalog};
 use prometheus::proto::MetricFamily;
 
 /// A total, the gauge that it is computed from, and the function that adds a series' value to it.

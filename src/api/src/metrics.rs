@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
 use peat_gateway_cluster::{NodeHealth, NodeStatus, Role};
-use peat_gateway_metrics::{ORG, catalog, register};
+use peat_gateway_host::metrics::{ORG, catalog, register};
 use prometheus::{Encoder, HistogramVec, IntCounterVec, IntGauge, Registry, TextEncoder};
 
 use super::metric_totals::totals;

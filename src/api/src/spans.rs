@@ -4,7 +4,7 @@
 
 use axum::extract::{MatchedPath, Request};
 use axum::response::Response;
-use peat_gateway_trace::{self as trace, Span, SpanKind, TraceContext};
+use peat_gateway_host::trace::{self as trace, Span, SpanKind, TraceContext};
 
 use super::metrics::method_label;
 use super::problem::Failed;

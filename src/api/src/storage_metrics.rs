@@ -3,7 +3,7 @@
 use std::sync::{Arc, PoisonError, RwLock};
 
 use peat_gateway_cluster::{AlarmKind, NodeHealth};
-use peat_gateway_metrics::{Definition, catalog, register};
+use peat_gateway_host::metrics::{Definition, catalog, register};
 use prometheus::Registry;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Bucket, Histogram, Metric, MetricFamily};

@@ -6,20 +6,19 @@
 //!                          └───────── denied ─────────┴──► rejections ──► audit log
 //! ```
 //!
-//! This crate knows nothing about delivery or enrollment. It builds on `peat-gateway-service`.
+//! This crate knows nothing about delivery or enrollment. Its use cases and those of `peat-gateway-control` build on [`service`].
 
 pub mod access;
 pub mod providers;
 pub mod rejections;
 pub mod resources;
 pub mod retention;
+pub mod service;
 
-pub use access::{Caller, Operation, Resource};
-pub use cluster::{Cluster, ProbeError, Snapshot, SnapshotSource};
-use formation_ref::{existing_organization, org_id};
-pub use peat_gateway_service::cluster::{PROPOSAL_TIMEOUT, READ_TIMEOUT};
-#[cfg(any(test, feature = "test-support"))]
-pub use peat_gateway_service::memory;
-pub use peat_gateway_service::{Call, Error, Kind, Page, Reply, cluster};
-use peat_gateway_service::{cpu_pool, formation_ref, store};
-use store::{seal_domain, unexpected};
+use access::Caller;
+use service::cluster::Snapshot;
+use service::formation_ref::{self, existing_organization, org_id};
+#[cfg(test)]
+use service::memory;
+use service::store::{self, seal_domain, unexpected};
+use service::{Call, Error, Kind, Page, Reply, cpu_pool};

@@ -1,6 +1,6 @@
 //! The `peat_snapshot_*` metrics for scheduled snapshots.
 
-use peat_gateway_metrics::{catalog, register};
+use peat_gateway_host::metrics::{catalog, register};
 use prometheus::{Gauge, IntCounter, IntGauge, Registry};
 
 /// The gauges and counters of scheduled snapshots.

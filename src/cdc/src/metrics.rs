@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use peat_gateway_metrics::catalog;
+use peat_gateway_host::metrics::catalog;
 use peat_gateway_state::ids::{OrgId, SinkId};
 use prometheus::core::Collector;
 use prometheus::{

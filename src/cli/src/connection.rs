@@ -3,11 +3,11 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use crate::console::credential_files::read_ca_bundle;
+use crate::console::plain_http::check_transport;
 use clap::Args;
 use peat_gateway_client::{Builder, Client, Error, Request};
 use peat_gateway_config::{Environment, Secret, path_argument, read_path};
-use peat_gateway_console::credential_files::read_ca_bundle;
-use peat_gateway_console::plain_http::check_transport;
 use peat_gateway_host::saved_text::{trim, unquoted};
 use peat_gateway_net::trust;
 use serde_json::Value;

@@ -5,6 +5,7 @@ use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use crate::console::plain_http::check_transport;
 use clap::{Arg, Args, Subcommand};
 use peat_gateway_api_types::query::ScopeQuery;
 use peat_gateway_api_types::statements::{Purpose, statement};
@@ -14,7 +15,6 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_client::requests;
 use peat_gateway_config::{Environment, Process, Secret, path_argument};
-use peat_gateway_console::plain_http::check_transport;
 use peat_gateway_crypto::{ed25519, random};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};

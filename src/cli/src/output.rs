@@ -2,8 +2,8 @@
 
 use std::io;
 
+pub use crate::console::output::{Format, write};
 use peat_gateway_api_types::invisible_chars::replace_invisible;
-pub use peat_gateway_console::output::{Format, write};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
 

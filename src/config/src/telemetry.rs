@@ -104,7 +104,8 @@ struct WithTraceId<W> {
 impl<W: Write> Write for WithTraceId<W> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let end: &[u8] = if self.is_json { b"}\n" } else { b"\n" };
-        let Some((context, start)) = peat_gateway_trace::current().zip(line.strip_suffix(end))
+        let Some((context, start)) =
+            peat_gateway_host::trace::current().zip(line.strip_suffix(end))
         else {
             return self.output.write(line);
         };

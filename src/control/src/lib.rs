@@ -12,7 +12,7 @@
 //! settings and caches, and any other resource that it depends on.
 //!
 //! This crate has the use cases for tenants, sinks and the cluster. Those for access and identity are in
-//! [`peat_gateway_auth`], and are re-exported here. Both build on [`peat_gateway_service`].
+//! [`peat_gateway_auth`], and are re-exported here. Both build on [`peat_gateway_auth::service`].
 //!
 //! Only these two crates propose client commands. The service performs the checks that `apply` can't: the
 //! caller's permissions, webhook addresses and credential formats. Only `apply` enforces uniqueness, quotas
@@ -29,6 +29,8 @@ pub mod documents;
 pub mod enrollment;
 pub mod formations;
 mod genesis;
+#[cfg(feature = "nats")]
+pub mod ingress;
 pub mod jobs;
 pub mod keys;
 pub mod monitoring;
@@ -40,18 +42,19 @@ pub mod sinks;
 #[cfg(test)]
 mod tests;
 
-use peat_gateway_service::{cpu_pool, formation_ref, store};
+use peat_gateway_auth::service::{cpu_pool, formation_ref, store};
 use peat_gateway_state::ids::OrgId;
 
-#[cfg(any(test, feature = "test-support"))]
-pub use peat_gateway_auth::memory;
-pub use peat_gateway_auth::{Operation, access, providers, rejections};
-pub use peat_gateway_service::cluster::{
+pub use peat_gateway_auth::access::{self, Operation};
+pub use peat_gateway_auth::service::cluster::{
     Cluster, PROPOSAL_TIMEOUT, ProbeError, READ_TIMEOUT, Snapshot, SnapshotSource,
 };
-pub use peat_gateway_service::{
+#[cfg(any(test, feature = "test-support"))]
+pub use peat_gateway_auth::service::memory;
+pub use peat_gateway_auth::service::{
     Call, Caller, Error, Kind, NeededApproval, Page, Reply, Resource, expiry_time,
 };
+pub use peat_gateway_auth::{providers, rejections};
 pub use rejections::RejectionCounts;
 pub use service::{Resources, Service};
 

@@ -55,7 +55,7 @@ enum Command {
     /// Write each server's certificates, secrets and configuration, and save a context for the cluster
     Prepare(Box<prepare::Arguments>),
     /// Simulate a device that writes documents into a formation
-    MeshNode(Box<peat_gateway_mesh_node::Arguments>),
+    MeshNode(Box<peat_gateway_cli::mesh_node::Arguments>),
     #[command(flatten)]
     Client(Box<peat_gateway_cli::Command>),
     /// Import the redb file or Postgres database of the single-node gateway into a running cluster
@@ -160,7 +160,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Some(Command::Dev(arguments)) => Err(tool::exec("dev", &arguments)),
         Some(Command::Prepare(arguments)) => prepare::run(&arguments),
         Some(Command::MeshNode(arguments)) => {
-            on_all_cores(peat_gateway_mesh_node::run(*arguments))?
+            on_all_cores(peat_gateway_cli::mesh_node::run(*arguments))?
         }
         Some(Command::Client(mut command)) => {
             let _decrypted = backup_source::resolve(&mut command)?;

@@ -25,9 +25,9 @@ use std::time::Duration;
 
 use peat_gateway_cluster::{Handle, InitialMembers, Leadership};
 use peat_gateway_config as config;
+use peat_gateway_host::metrics::{catalog, register};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Diagnosis, ProblemKind, ProblemRegistry};
-use peat_gateway_metrics::{catalog, register};
 use prometheus::{IntGauge, IntGaugeVec, Registry};
 use tokio::sync::watch;
 

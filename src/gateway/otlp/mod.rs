@@ -53,7 +53,9 @@ impl Export {
             .with_sampler(sampler)
             .with_resource(resource)
             .build();
-        peat_gateway_trace::install(BoxedTracer::new(Box::new(provider.tracer("peat-gateway"))));
+        peat_gateway_host::trace::install(BoxedTracer::new(Box::new(
+            provider.tracer("peat-gateway"),
+        )));
         tracing::info!(collector, protocol, "exporting traces");
         if is_compression_ignored {
             tracing::warn!("ignoring OTEL_EXPORTER_OTLP_COMPRESSION; spans are sent uncompressed");

@@ -14,7 +14,7 @@ use prometheus::Registry;
 use super::{held, sink_settings};
 
 #[cfg(feature = "nats")]
-use peat_gateway_ingress::Ingress;
+use peat_gateway_control::ingress::Ingress;
 
 /// Has no values, because the configuration rejects the ingress in a build without NATS.
 #[cfg(not(feature = "nats"))]

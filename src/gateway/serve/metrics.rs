@@ -1,7 +1,7 @@
 //! Metrics for client writes on this node.
 
 use peat_gateway_cluster::{Handle, WriteCounts};
-use peat_gateway_metrics::catalog;
+use peat_gateway_host::metrics::catalog;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounterVec, IntGauge, Registry};
@@ -23,7 +23,7 @@ pub(super) fn register(registry: &Registry, handle: &Handle) {
         waiting: catalog::WRITES_WAITING.int_gauge(),
         rejected: catalog::WRITES_REFUSED.int_counter_vec(),
     };
-    peat_gateway_metrics::register(registry, writes);
+    peat_gateway_host::metrics::register(registry, writes);
     super::process_metrics::register(registry);
 }
 

@@ -45,8 +45,8 @@ use peat_gateway_config::{self as config, Config, Secret};
 use peat_gateway_control::Service;
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::problems::ProblemRegistry;
-use peat_gateway_keys::{self as keys, KekFileError, KeyError, Keyring};
-use peat_gateway_leader::LeaderWork;
+use peat_gateway_keys::{KekFileError, KeyError, Keyring};
+use peat_gateway_leader::{LeaderWork, prefetch_keys, report_keys};
 use peat_gateway_observer as observer;
 use prometheus::Registry;
 use thiserror::Error;
@@ -183,8 +183,8 @@ where
     keyring.register(&registry);
     // Dropping the set aborts its tasks.
     let mut background = JoinSet::new();
-    background.spawn(keys::prefetch::run(handle.clone(), keyring.clone()));
-    background.spawn(keys::report::run(handle.clone(), keyring.clone()));
+    background.spawn(prefetch_keys::run(handle.clone(), keyring.clone()));
+    background.spawn(report_keys::run(handle.clone(), keyring.clone()));
     let draining = CancellationToken::new();
     let http_shutdown = CancellationToken::new();
     let service = http::service(&config, &handle, &keyring);

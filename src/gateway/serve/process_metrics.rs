@@ -3,7 +3,7 @@
 use std::fs;
 
 use peat_gateway_crypto::mode::IS_FIPS;
-use peat_gateway_metrics::{Definition, catalog};
+use peat_gateway_host::metrics::{Definition, catalog};
 use prometheus::Registry;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -36,12 +36,16 @@ struct Process {
 pub(super) fn register(registry: &Registry) {
     let features: Vec<_> = FEATURES.iter().filter(|(_, on)| *on).map(|(name, _)| *name).collect();
     let revision = option_env!("BUILD_REVISION").unwrap_or("unknown");
-    peat_gateway_metrics::register(registry, catalog::BUILD_INFO.int_gauge_vec())
+    peat_gateway_host::metrics::register(registry, catalog::BUILD_INFO.int_gauge_vec())
         .with_label_values(&[env!("CARGO_PKG_VERSION"), revision, &features.join(",")])
         .set(1);
-    peat_gateway_metrics::register(registry, catalog::FIPS_MODE.int_gauge()).set(IS_FIPS.into());
+    peat_gateway_host::metrics::register(registry, catalog::FIPS_MODE.int_gauge())
+        .set(IS_FIPS.into());
     let descriptions = read(None).iter().map(|(metric, _)| metric.description()).collect();
-    peat_gateway_metrics::register(registry, Process { descriptions, start_time: start_time() });
+    peat_gateway_host::metrics::register(
+        registry,
+        Process { descriptions, start_time: start_time() },
+    );
 }
 
 impl Collector for Process {

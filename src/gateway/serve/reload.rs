@@ -18,10 +18,10 @@ use peat_gateway_api::{Access, ApiSettings, CertificateError, ServerCertificate,
 use peat_gateway_cluster::{Handle, PeerTlsError};
 use peat_gateway_config::{Config, Secret, TokenError, check_admin_tokens, check_cluster_token};
 use peat_gateway_host::causes::chain;
+use peat_gateway_host::metrics::catalog;
 use peat_gateway_host::problems::{Diagnosis, ProblemKind, ProblemRegistry};
 use peat_gateway_host::saved_text::decode;
 use peat_gateway_host::secret::SecretError;
-use peat_gateway_metrics::catalog;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Registry};
 use thiserror::Error;
 use tokio::signal::unix::{SignalKind, signal};

@@ -1,4 +1,4 @@
-//! The process's interface to its host: clock, environment, files, signals, exit codes and health problems.
+//! The process's interface to its host: clock, environment, files, signals, exit codes, metrics, traces and health problems.
 
 pub mod blocking;
 pub mod causes;
@@ -10,6 +10,7 @@ pub mod kek;
 pub mod limited_read;
 pub mod loopback;
 pub mod memory;
+pub mod metrics;
 pub mod missing_feature;
 pub mod open_files;
 pub mod parent;
@@ -22,5 +23,6 @@ pub mod redaction;
 pub mod saved_text;
 pub mod secret;
 pub mod signals;
+pub mod trace;
 #[cfg(feature = "test-support")]
 pub mod virtual_clock;

@@ -15,5 +15,7 @@ mod verified;
 
 pub use error::{Error, InvalidSetting};
 pub use fetch::{Fetcher, Guard};
-pub use peat_gateway_identity_types::{Claims, DeviceCode, Finding, PollResult, rules, withheld};
+pub use peat_gateway_api_types::identity::{
+    Claims, DeviceCode, Finding, PollResult, rules, withheld,
+};
 pub use verified::Identity;

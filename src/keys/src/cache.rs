@@ -17,7 +17,7 @@ use super::envelope::KEY_BYTES;
 use super::provider_error::ProviderError;
 
 /// Maximum number of cached data keys. At the limit, the oldest is evicted.
-pub(super) const DATA_KEYS_MAX: usize = 4_096;
+pub const DATA_KEYS_MAX: usize = 4_096;
 /// How long a cached data key is used without contacting its provider. A node may take this long to notice
 /// that a key was revoked.
 pub(super) const DATA_KEY_AGE_MAX: Duration = Duration::from_secs(10 * 60);

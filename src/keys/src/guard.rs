@@ -10,7 +10,7 @@ use std::future::Future;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use peat_gateway_metrics::{catalog, register};
+use peat_gateway_host::metrics::{catalog, register};
 use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry};
 use tracing::{info, warn};
 

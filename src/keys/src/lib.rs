@@ -19,8 +19,6 @@
 //!   timeout to each request and [`cache`] caches data keys.
 //! * [`stream`]: encrypts backups.
 //! * [`check`]: verifies that a node has the cluster's key.
-//! * [`report`]: reports a node's keys to the cluster.
-//! * [`prefetch`]: prefetches the data keys that a new leader needs.
 
 #[cfg(feature = "aws-kms")]
 mod aws_http;
@@ -44,9 +42,7 @@ mod key;
 mod kms;
 pub mod local;
 mod plaintext;
-pub mod prefetch;
 mod provider_error;
-pub mod report;
 pub mod ring;
 pub mod stream;
 #[cfg(test)]
@@ -61,6 +57,7 @@ use thiserror::Error;
 
 #[cfg(feature = "aws-kms")]
 pub use aws_identity::AwsIdentity;
+pub use cache::DATA_KEYS_MAX;
 #[cfg(feature = "aws-kms")]
 pub use kms::{KmsKey, aws_config};
 pub use local::{Kek, KekFileError, NotAKek};

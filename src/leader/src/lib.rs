@@ -1,4 +1,7 @@
-//! Tasks that run only on the leader, fenced by its epoch.
+//! The context of the tasks that run only on the leader, and the tasks that keep every node's keys ready for leading.
+
+pub mod prefetch_keys;
+pub mod report_keys;
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! The observer's Prometheus metrics.
 
-use peat_gateway_metrics::{Definition, catalog};
+use peat_gateway_host::metrics::{Definition, catalog};
 use prometheus::{IntCounter, IntGauge, Registry};
 
 use super::gaps::Gaps;

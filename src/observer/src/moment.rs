@@ -15,7 +15,11 @@ pub(crate) struct Moment {
 
 impl Moment {
     pub(crate) fn now() -> Self {
-        Self { instant: Instant::now(), unix_ms: unix_ms(), span_start: peat_gateway_trace::now() }
+        Self {
+            instant: Instant::now(),
+            unix_ms: unix_ms(),
+            span_start: peat_gateway_host::trace::now(),
+        }
     }
 
     /// Returns the current Unix time with a simulated monotonic time.

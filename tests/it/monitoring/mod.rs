@@ -7,7 +7,7 @@ mod scrapes;
 use std::collections::BTreeSet;
 use std::fs;
 
-use peat_gateway_metrics::{Definition, ORG, catalog};
+use peat_gateway_host::metrics::{Definition, ORG, catalog};
 
 use crate::house::files;
 use crate::support::root;
@@ -15,7 +15,7 @@ use crate::support::root;
 const INTRODUCTION: &str = "# Metrics
 
 Every node serves these metrics at `GET /metrics`. [Monitoring](../operations/monitoring.md) shows how to scrape them,
-and describes the alerts. This page is generated from `src/metrics/src/catalog`.
+and describes the alerts. This page is generated from `src/host/src/metrics/catalog`.
 
 - Metrics with the label `org` are exported only to a token with the permission `metrics:read`, such as one with the
   role `monitor`. The label is empty for resources of the platform. All other metrics need no token.
@@ -61,14 +61,14 @@ fn every_metric_is_created_from_the_catalog() {
     let constructors = ["Opts::new(", "opts!(", "Desc::new(", "Gauge::new(", "Counter::new("];
     let mut product = String::new();
     for path in files(&root().join("src"), "rs") {
-        if path.starts_with(root().join("src/metrics")) {
+        if path.starts_with(root().join("src/host/src/metrics")) {
             continue;
         }
         let source = fs::read_to_string(&path).unwrap();
         let code = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
         let found =
             constructors.iter().find(|call| code.contains("prometheus") && code.contains(**call));
-        assert_eq!(found, None, "{}: define the metric in src/metrics", path.display());
+        assert_eq!(found, None, "{}: define the metric in src/host/src/metrics", path.display());
         product += code;
     }
     let used: BTreeSet<_> = product
@@ -78,7 +78,7 @@ fn every_metric_is_created_from_the_catalog() {
         })
         .collect();
     let mut defined = 0;
-    for path in files(&root().join("src/metrics/src/catalog"), "rs") {
+    for path in files(&root().join("src/host/src/metrics/catalog"), "rs") {
         let source = fs::read_to_string(path).unwrap();
         for kind in [" = GAUGE ", " = COUNTER ", " = HISTOGRAM "] {
             for (constant, _) in source.lines().filter_map(|line| line.trim().split_once(kind)) {

@@ -17,8 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
+use peat_gateway_host::trace::{Span, SpanKind, TraceContext, scoped};
 use peat_gateway_proto::cluster as proto;
-use peat_gateway_trace::{Span, SpanKind, TraceContext, scoped};
 use tokio::sync::mpsc;
 use tokio::time::Interval;
 use tokio_stream::wrappers::ReceiverStream;

@@ -11,10 +11,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
+use peat_gateway_host::trace::{Span, SpanKind, TraceContext};
 use peat_gateway_proto::cluster as proto;
 use peat_gateway_state::codec;
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_trace::{Span, SpanKind, TraceContext};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Duration, Instant};
 use tokio_stream::StreamExt;

@@ -19,7 +19,7 @@ use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::raft::responder::Responder;
 use openraft::type_config::alias::{CommittedLeaderIdOf, WriteResponderOf};
-use peat_gateway_trace::{Span, SpanKind};
+use peat_gateway_host::trace::{Span, SpanKind};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 

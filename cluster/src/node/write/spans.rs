@@ -1,7 +1,7 @@
 //! Records the results of proposals in their trace spans.
 
 use openraft::raft::ClientWriteResult;
-use peat_gateway_trace::{self as trace, Span, SpanKind};
+use peat_gateway_host::trace::{self as trace, Span, SpanKind};
 
 use super::attempt::Attempt;
 use crate::raft::TypeConfig;

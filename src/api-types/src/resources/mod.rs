@@ -106,14 +106,14 @@ pub use validation::*;
 pub use vitals::*;
 pub use watch::*;
 
-pub use peat_gateway_identity_types::certificate::{
+pub use crate::identity::certificate::{
     CrlStatus, NameFrom as CertificateNameFrom, Revocation as CertificateRevocation,
     Settings as CertificateSettings,
 };
-pub use peat_gateway_identity_types::oidc::Settings as OidcSettings;
-pub use peat_gateway_identity_types::rules::RuleCondition;
-pub use peat_gateway_identity_types::saml::Settings as SamlSettings;
-pub use peat_gateway_identity_types::{Claims, DeviceCode, Finding};
+pub use crate::identity::oidc::Settings as OidcSettings;
+pub use crate::identity::rules::RuleCondition;
+pub use crate::identity::saml::Settings as SamlSettings;
+pub use crate::identity::{Claims, DeviceCode, Finding};
 
 pub use crate::audit::entry::{ActorView, AuditDecision, AuditDetailView, AuditEntryView};
 pub use crate::audit::export::ExportFormat;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_identity_types::Finding;
+use crate::identity::Finding;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;

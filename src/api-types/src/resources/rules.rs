@@ -1,6 +1,6 @@
 //! API types for admission rules.
 
-use peat_gateway_identity_types::rules::RuleCondition;
+use crate::identity::rules::RuleCondition;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,6 +1,6 @@
 //! API types for simulating admission rules.
 
-use peat_gateway_identity_types::Claims;
+use crate::identity::Claims;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

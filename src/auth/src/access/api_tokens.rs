@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use crate::service::expiry_time;
 use peat_gateway_config::Network;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::{ChangeAccess, CreateApiToken, RotateApiToken};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{ApiToken, Grant};

@@ -1,7 +1,7 @@
 //! The two-person rule: requesting and granting approvals. `apply` enforces the rule on the actions
 //! themselves.
 
-use peat_gateway_service::{Definition, Protocol, expiry_time, operation_of};
+use crate::service::{Definition, Protocol, expiry_time, operation_of};
 use peat_gateway_state::command::ChangeAccess;
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Approval, GuardedAction, Person, Provider};

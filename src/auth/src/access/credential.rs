@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use peat_gateway_service::{Named, unauthenticated};
+use crate::service::{Named, unauthenticated};
 use peat_gateway_state::record::Person;
 
 use super::{Secret, Tokens};

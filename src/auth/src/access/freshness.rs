@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peat_gateway_service::expiry_time;
+use crate::service::expiry_time;
 use peat_gateway_state::command::ChangeLifecycle;
 use peat_gateway_state::query;
 use peat_gateway_state::version_gates::LIFECYCLE_FROM;

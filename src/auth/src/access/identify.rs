@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
+use crate::service::expiry_time;
 use peat_gateway_cluster::Consistency;
 use peat_gateway_config::Network;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::ClockJump;
 use peat_gateway_state::ids::{Hash32, ScopedId};
 use peat_gateway_state::query::IdleTimeouts;

@@ -1,6 +1,6 @@
 //! Paginates role bindings, API tokens and sessions across all owners whose records the caller may read.
 
-use peat_gateway_service::expiry_time;
+use crate::service::expiry_time;
 use peat_gateway_state::Reader;
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::keys::{self, KeyRange};

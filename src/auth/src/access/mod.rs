@@ -27,13 +27,13 @@ mod usage;
 
 use std::sync::Arc;
 
+pub use crate::service::{
+    Caller, HeldGrant, Named, Resource, SignedIn, authorize, unauthenticated,
+};
 pub use admin_tokens::Tokens;
 pub use approvals::Approvals;
 pub use credential::Credential;
 pub use listing::Listing;
-pub use peat_gateway_service::{
-    Caller, HeldGrant, Named, Resource, SignedIn, authorize, unauthenticated,
-};
 pub use peat_gateway_state::operation::Operation;
 pub use secret::{Purpose, Secret};
 pub use standing::{Revalidation, TokenStanding};

@@ -1,7 +1,7 @@
 //! Grants roles to people and groups, and checks a person's access.
 
+use crate::service::expiry_time;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::ChangeAccess;
 use peat_gateway_state::ids::{AppId, OrgId, ScopedId};
 use peat_gateway_state::outcome::code;

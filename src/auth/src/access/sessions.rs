@@ -1,8 +1,8 @@
 //! Sign-in and sign-out. Sessions are stored in the replicated state, so every node knows whether a session
 //! is still valid.
 
+use crate::service::expiry_time;
 use peat_gateway_cluster::Consistency;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::{
     ChangeAccess, ChangeLifecycle, EndProviderSessions, OpenSession,
 };

@@ -16,8 +16,8 @@ use peat_gateway_state::{Command, Outcome, Reader, query};
 use super::identify::resolve;
 use super::standing::Revalidation;
 use super::{Credential, HeldGrant};
-use crate::cluster::Cluster as _;
 use crate::memory::Memory;
+use crate::service::cluster::Cluster as _;
 
 const NAMES: [&str; 3] = ["ann", "bob", "cy"];
 const GROUPS: [&str; 2] = ["admins", "staff"];

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+pub use crate::service::{Definition, Protocol};
 use peat_gateway_api_types::invisible_chars::has_invisible;
 pub use peat_gateway_api_types::{ProviderKind, UsedFor};
 use peat_gateway_config::Secret;
 use peat_gateway_identity::{InvalidSetting, oidc};
-pub use peat_gateway_service::{Definition, Protocol};
 use peat_gateway_state::record::Provider;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -1,6 +1,6 @@
 //! Opens the session of a verified sign-in, with what its revalidation needs.
 
-use peat_gateway_service::expiry_time;
+use crate::service::expiry_time;
 use peat_gateway_state::Envelope;
 use peat_gateway_state::command::ChangeLifecycle;
 use peat_gateway_state::outcome::code;

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::service::expiry_time;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use peat_gateway_cluster::Handle;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::{ChangeAccess, ChangeLifecycle};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::query::IdleTimeouts;

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use peat_gateway_service::{Denial, printable};
+use crate::service::{Denial, printable};
 use peat_gateway_state::audit_text::{AuditTarget, DeviceTarget};
 use peat_gateway_state::command::{REJECTIONS_PER_COMMAND_MAX, RecordRejections, RejectionRecord};
 use peat_gateway_state::ids::{AppId, OrgId, ScopedId};

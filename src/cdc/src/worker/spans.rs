@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
+use peat_gateway_host::trace::{self as trace, Span, SpanKind, TraceContext};
 use peat_gateway_state::record::Sink;
-use peat_gateway_trace::{self as trace, Span, SpanKind, TraceContext};
 
 use crate::sinks::{Delivery, Failure, Receipt};
 

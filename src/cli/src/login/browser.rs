@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::{StatusCode, Uri};
+use peat_gateway_api_types::identity::oidc::parse_secure_url;
 use peat_gateway_api_types::query::NoticeQuery;
 use peat_gateway_api_types::{RedeemBody, Redeemed, TerminalBody, TerminalSignIn};
 use peat_gateway_client::{Client, requests};
 use peat_gateway_config::{Environment, Process};
-use peat_gateway_identity_types::oidc::parse_secure_url;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 

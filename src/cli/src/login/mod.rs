@@ -5,7 +5,9 @@ mod browser;
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
+use crate::console::plain_http::check_transport;
 use clap::Args;
+use peat_gateway_api_types::identity::oidc::parse_secure_url;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::query::{NoticeQuery, SignInMethodsQuery};
 use peat_gateway_api_types::{
@@ -13,8 +15,6 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_client::{Client, Error, requests};
 use peat_gateway_config::{Environment, Process};
-use peat_gateway_console::plain_http::check_transport;
-use peat_gateway_identity_types::oidc::parse_secure_url;
 use serde_json::json;
 
 use super::output::Column;

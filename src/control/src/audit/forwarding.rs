@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use peat_gateway_api_types::SinkOptions;
+use peat_gateway_auth::service::CredentialChanges;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{NodeSettings, SinkType};
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
-use peat_gateway_service::CredentialChanges;
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::command::SetForwarding;
 use peat_gateway_state::ids::OrgId;

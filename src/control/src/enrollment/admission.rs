@@ -1,8 +1,8 @@
 //! Decides a device's request to join a mesh.
 
+use peat_gateway_auth::service::expiry_time;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_identity::PollResult;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::audit_text::TokenPrincipal;
 use peat_gateway_state::command::{Entitlement, IssueCertificate, RequestEnrollment};

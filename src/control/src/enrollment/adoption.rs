@@ -9,9 +9,9 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use peat_gateway_auth::service::expiry_time;
 use peat_gateway_mesh::announcement::CERTIFICATES;
 use peat_gateway_mesh::certificate::MeshCertificate;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::{Entitlement, Extension, Relearn, Relearned, RevokeCertificate};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::outcome::code;

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use peat_gateway_service::expiry_time;
+use peat_gateway_auth::service::expiry_time;
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::query;
 use peat_gateway_state::record::source_network;

@@ -1,8 +1,8 @@
 //! The certificate inventory: issuance by operators, registration, renewal by holders, and revocation.
 
+use peat_gateway_auth::service::expiry_time;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::certificate::MeshCertificate;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::{
     Entitlement, IssueCertificate, RenewCertificate, RevokeCertificate, SignedCertificate,
 };

@@ -1,7 +1,7 @@
 //! Lists pending and denied devices across all formations that a caller may read.
 
 use peat_gateway_api_types::{FormationInbox, InboxCounts, RequestState};
-use peat_gateway_service::expiry_time;
+use peat_gateway_auth::service::expiry_time;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::record::{EnrollmentPolicy, EnrollmentRequest, Formation};
 use peat_gateway_state::{Reader, query};

@@ -5,9 +5,9 @@
 
 use std::collections::HashMap;
 
+use peat_gateway_auth::service::expiry_time;
 use peat_gateway_mesh::announcement::{CERTIFICATES, REVOCATIONS, SignedRevocation};
 use peat_gateway_mesh::frame::Frame;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::{Extension, Relearn, Relearned};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::record::Revocation;

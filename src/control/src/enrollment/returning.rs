@@ -1,8 +1,8 @@
 //! Devices that return after their certificate has expired. One that proves its key and has no usable credential
 //! becomes a pending enrollment, whatever the formation's policy.
 
+use peat_gateway_auth::service::expiry_time;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::RequestEnrollment;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::outcome::code;

@@ -3,8 +3,8 @@
 //! Anyone can name any key in such a request. It therefore needs the formation's credential every time, even for a
 //! key that has a certificate, and the response never has the formation secret.
 
+use peat_gateway_auth::service::expiry_time;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::EnrollmentPolicy;

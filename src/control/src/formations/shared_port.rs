@@ -4,10 +4,10 @@
 use std::cmp::Reverse;
 
 use peat_gateway_api_types::{Access, FormationSpec};
+use peat_gateway_auth::service::expiry_time;
 use peat_gateway_crypto::random;
 use peat_gateway_keys::{Binding, SecretKind};
 use peat_gateway_mesh::identity::SecretKey;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{Formation, MeshAccess, SealedSecret};
 use peat_gateway_state::{Reader, keys, query};

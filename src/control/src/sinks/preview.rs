@@ -1,8 +1,8 @@
 //! Describes what an update would expose, drop or resume, before it is made. (ADR 0033)
 
 use peat_gateway_api_types::{SinkSpec, SinkUpdatePreview, SpecUsage};
+use peat_gateway_auth::service::{Added, REDIRECTS_PLAINTEXT, added, earlier_deletion, exposures};
 use peat_gateway_cdc::sinks::{Settings, SinkType};
-use peat_gateway_service::{Added, REDIRECTS_PLAINTEXT, added, earlier_deletion, exposures};
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
     Cursor, EventKind, HaltCause, Payload, Redaction, Sink, SinkFilter,

@@ -1,9 +1,9 @@
 //! Updates a sink, after validating the settings that result from the update.
 
 use peat_gateway_api_types::{SinkOptions, SinkSpec, SpecUsage};
+use peat_gateway_auth::service::CredentialChanges;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{Settings, SinkType};
-use peat_gateway_service::CredentialChanges;
 use peat_gateway_state::Command;
 use peat_gateway_state::command::UpdateSink;
 use peat_gateway_state::ids::OrgId;

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use peat_gateway_api_types::{CompletenessStatus, FormationCompleteness, GapReason};
+use peat_gateway_host::metrics::{Series, catalog};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{
     Diagnosis, INVALID_CERTIFICATES, Problem, ProblemKind, TenantProblem,
 };
-use peat_gateway_metrics::{Series, catalog};
 
 use super::Context;
 

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_control::providers::ProviderCrls;
+use peat_gateway_host::metrics::{Series, catalog, register};
 use peat_gateway_host::problems::{Diagnosis, ProblemKind};
-use peat_gateway_metrics::{Series, catalog, register};
 
 use super::Context;
 

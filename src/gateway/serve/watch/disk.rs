@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use peat_gateway_cluster::{NodeHealth, SpaceLevels};
+use peat_gateway_host::metrics::{catalog, register};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Diagnosis, ProblemKind};
-use peat_gateway_metrics::{catalog, register};
 
 use super::Context;
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use peat_gateway_api_types::DocumentTotalsView;
 use peat_gateway_control::documents::lifecycle::totals;
+use peat_gateway_host::metrics::{Series, catalog, register};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind, TenantProblem};
-use peat_gateway_metrics::{Series, catalog, register};
 use peat_gateway_state::query;
 
 use super::Context;

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::metrics::{catalog, register};
 use peat_gateway_host::pem;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind};
-use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::query;
 use tokio::task::spawn_blocking;
 

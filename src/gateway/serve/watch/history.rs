@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use peat_gateway_host::metrics::{Series, catalog};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind};
-use peat_gateway_metrics::{Series, catalog};
 use peat_gateway_state::query;
 
 use super::Context;

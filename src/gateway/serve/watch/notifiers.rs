@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use peat_gateway_host::metrics::{catalog, register};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind};
-use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::query;
 use peat_gateway_state::record::without_response;
 

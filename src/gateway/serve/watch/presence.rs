@@ -8,11 +8,11 @@ use peat_gateway_control::devices::reason::Reason as PresenceReason;
 use peat_gateway_control::devices::roster::Device;
 use peat_gateway_control::devices::rosters::ActiveRosters;
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::metrics::{Series, catalog, register};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{
     Diagnosis, INVALID_CERTIFICATES, Problem, ProblemKind, TenantProblem,
 };
-use peat_gateway_metrics::{Series, catalog, register};
 use peat_gateway_state::record::PresenceState;
 use peat_gateway_state::version_gates::PRESENCE_FROM;
 use peat_gateway_state::{ReadError, Reader, query};

@@ -5,9 +5,9 @@ use std::time::Duration;
 use peat_gateway_control::monitoring::problems::{
     of_node as problems_of_node, shared as shared_problems,
 };
+use peat_gateway_host::metrics::{Series, catalog};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::ProblemKind;
-use peat_gateway_metrics::{Series, catalog};
 
 use super::Context;
 

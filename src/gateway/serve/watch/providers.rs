@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use peat_gateway_control::Error;
 use peat_gateway_control::providers::{Cause, Failure, Providers};
+use peat_gateway_host::metrics::{catalog, register};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Diagnosis, ProblemKind, ProblemRegistry};
-use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::Provider;
 use peat_gateway_state::{ReadError, Reader, query};

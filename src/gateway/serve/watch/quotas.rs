@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use peat_gateway_control::organizations::usage::{NearQuota, QUOTA_NAMES, near_quotas};
+use peat_gateway_host::metrics::{Series, catalog};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
-use peat_gateway_metrics::{Series, catalog};
 
 use super::Context;
 

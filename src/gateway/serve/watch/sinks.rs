@@ -6,9 +6,9 @@ use std::time::Duration;
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_cdc::SinkState;
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::metrics::{Series, catalog};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind, TenantProblem};
-use peat_gateway_metrics::{Series, catalog};
 use peat_gateway_state::record::{Cursor, Sink, without_response};
 use peat_gateway_state::{ReadError, Reader, query};
 

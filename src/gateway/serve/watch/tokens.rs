@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use peat_gateway_control::expiry_time;
+use peat_gateway_host::metrics::{Series, catalog, register};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
-use peat_gateway_metrics::{Series, catalog, register};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{ApiToken, Directory};
 use peat_gateway_state::{ReadError, Reader, query};

@@ -29,8 +29,10 @@ use std::sync::Arc;
 
 pub use crl::CrlBudget;
 pub use names::claimed_subject;
+pub use peat_gateway_api_types::identity::certificate::{
+    CrlStatus, NameFrom, Revocation, Settings,
+};
 use peat_gateway_crypto::sha256;
-pub use peat_gateway_identity_types::certificate::{CrlStatus, NameFrom, Revocation, Settings};
 pub use possession::{any_client, check_possession, prove_possession};
 use rustls::pki_types::CertificateDer;
 pub use store::{CrlStore, ImportedCrl, Ledger};

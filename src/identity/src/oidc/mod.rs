@@ -52,7 +52,7 @@ pub use checker::Checker;
 pub use client_key::{ClientKey, ClientKeyError};
 #[cfg(feature = "oidc")]
 pub(crate) use discovery::fetch_token_endpoint;
-pub use peat_gateway_identity_types::oidc::{
+pub use peat_gateway_api_types::identity::oidc::{
     ClientAuth, Settings, SettingsError, UrlError, parse_secure_url,
 };
 #[cfg(feature = "oidc")]

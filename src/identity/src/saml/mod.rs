@@ -41,7 +41,7 @@ pub use checker::Checker;
 pub use keys::update_keys;
 #[cfg(feature = "saml-protocol")]
 pub use metadata::Metadata;
-pub use peat_gateway_identity_types::saml::{Binding, Encryption, Settings};
+pub use peat_gateway_api_types::identity::saml::{Binding, Encryption, Settings};
 #[cfg(feature = "saml-protocol")]
 pub use rejection::Rejection;
 

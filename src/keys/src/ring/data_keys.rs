@@ -31,11 +31,7 @@ impl Keyring {
     ///
     /// # Errors
     /// See [`KeyError`].
-    pub(crate) async fn probe(
-        &self,
-        binding: &Binding<'_>,
-        envelope: &[u8],
-    ) -> Result<(), KeyError> {
+    pub async fn probe(&self, binding: &Binding<'_>, envelope: &[u8]) -> Result<(), KeyError> {
         self.0.data_keys.forget_old();
         if plaintext::is_plaintext(envelope) {
             return Ok(());

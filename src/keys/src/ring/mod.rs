@@ -227,7 +227,7 @@ impl Keyring {
 
     /// Keeps this node logged in to all providers, so that an idle session doesn't expire. Login failures
     /// are reported by [`Keyring::problems`].
-    pub(super) async fn stay_logged_in(&self) {
+    pub async fn stay_logged_in(&self) {
         for key in &self.0.keys {
             drop(key.stay_logged_in().await);
         }

@@ -1,8 +1,8 @@
 //! One document's events on their way to the journal.
 
+use peat_gateway_host::trace::TraceContext;
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{AppId, DocumentKey, PublicKey};
-use peat_gateway_trace::TraceContext;
 
 /// Consecutive events of one document: the pipeline's unit of work.
 #[derive(Clone, Debug)]

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use peat_gateway_api_types::GapReason;
+use peat_gateway_host::trace::scoped;
 use peat_gateway_state::command::{
     AppendChanges, DocumentBatch, NewEvent, RowForm, SequencedEvent,
 };
@@ -22,7 +23,6 @@ use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::version_gates::IDENTITY_FROM;
 use peat_gateway_state::{Command, Outcome, Rejection, codec};
-use peat_gateway_trace::scoped;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;

@@ -5,9 +5,9 @@
 
 use std::time::SystemTime;
 
+use peat_gateway_host::trace::{self as trace, Span, SpanKind, TraceContext};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::event_id;
-use peat_gateway_trace::{self as trace, Span, SpanKind, TraceContext};
 
 use super::item::Item;
 

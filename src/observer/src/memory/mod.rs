@@ -15,7 +15,7 @@ mod replica_cache;
 use std::fmt;
 use std::sync::Arc;
 
-use peat_gateway_metrics::catalog;
+use peat_gateway_host::metrics::catalog;
 use prometheus::{IntCounter, IntGauge, Registry};
 
 use backpressure::Backpressure;

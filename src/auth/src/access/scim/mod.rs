@@ -4,8 +4,8 @@ mod reading;
 mod trust;
 mod writing;
 
+use crate::service::{expiry_time, has_moved, organization_moved};
 use peat_gateway_scim::{Attributes, Query, ResourceType};
-use peat_gateway_service::{expiry_time, has_moved, organization_moved};
 use peat_gateway_state::command::ChangeLifecycle;
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Directory, EntryKind, Provider};

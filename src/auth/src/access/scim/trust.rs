@@ -2,9 +2,9 @@
 
 use std::ops::RangeInclusive;
 
+use crate::service::expiry_time;
 use peat_gateway_api_types::{ScimTrust, ScimTrustPatch, UnmatchedPerson};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_service::expiry_time;
 use peat_gateway_state::command::{ChangeDirectory, DirectoryChange, Extension};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{

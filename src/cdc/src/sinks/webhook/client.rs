@@ -112,7 +112,7 @@ impl WebhookDestination {
         for (name, value) in body.headers {
             request = request.header(name, value);
         }
-        if let Some(trace) = peat_gateway_trace::current()
+        if let Some(trace) = peat_gateway_host::trace::current()
             && !self.headers.contains_key("traceparent")
         {
             request = request.header("traceparent", trace.to_string());

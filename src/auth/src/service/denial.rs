@@ -1,0 +1,53 @@
+//! What the audit log records about a denial, beyond what the caller is told.
+
+use peat_gateway_state::ids::OrgId;
+
+use crate::service::{Error, Kind};
+
+/// Maximum size in bytes of a name or reason in a denial's audit entry.
+const TEXT_BYTES_MAX: usize = 256;
+
+/// The source of an error that denies access. Never sent to the client.
+#[derive(Clone, Debug, Default, thiserror::Error)]
+#[error("access was denied")]
+pub struct Denial {
+    /// The organization that the request was aimed at, as the client specified it.
+    pub org: Option<String>,
+    /// The formation that the request was aimed at, as the client specified it.
+    pub app: Option<String>,
+    /// The permission that the caller lacks.
+    pub permission: Option<&'static str>,
+    /// The holder of a rejected credential.
+    pub holder: Option<String>,
+    /// The organization that owns a rejected credential.
+    pub holder_org: Option<OrgId>,
+}
+
+impl Denial {
+    /// Returns the denial that caused an error.
+    pub fn of(error: &Error) -> Option<&Self> {
+        error.source.as_ref()?.downcast_ref()
+    }
+}
+
+impl Error {
+    /// Names the holder of a rejected credential for the audit log. Other errors are returned unchanged.
+    #[must_use]
+    pub fn presented_by(self, holder: &str, org: Option<&OrgId>) -> Self {
+        if !matches!(self.kind, Kind::Unauthenticated | Kind::Forbidden) {
+            return self;
+        }
+        let denial = Denial {
+            holder: Some(printable(holder)),
+            holder_org: org.cloned(),
+            ..Denial::default()
+        };
+        Self { source: Some(Box::new(denial)), ..self }
+    }
+}
+
+/// Truncates text that a client may have influenced, and replaces its control characters.
+pub fn printable(text: &str) -> String {
+    let text = text.get(..text.floor_char_boundary(TEXT_BYTES_MAX)).unwrap_or_default();
+    text.replace(char::is_control, " ")
+}

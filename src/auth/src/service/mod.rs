@@ -1,0 +1,34 @@
+//! The base of the service layer: who is calling, what they may do, and the store that use cases go through.
+//!
+//! ```text
+//!   Call ──► a use case ──► Store ──► review: permission, two-person rule ──► Cluster
+//! ```
+
+mod call;
+mod caller;
+pub mod cluster;
+pub mod cpu_pool;
+mod denial;
+mod error;
+mod expiry_time;
+pub mod formation_ref;
+#[cfg(any(test, feature = "test-support"))]
+pub mod memory;
+mod provider;
+mod review;
+pub mod store;
+
+use peat_gateway_state::operation::Operation;
+
+pub use call::{Call, Page, Reply};
+pub use caller::{
+    Caller, HeldGrant, Named, Resource, SignedIn, authorize, has_moved, organization_moved,
+    unauthenticated,
+};
+pub use denial::{Denial, printable};
+pub use error::{Error, Kind};
+pub use expiry_time::expiry_time;
+pub use provider::{Definition, Protocol};
+pub use review::redaction::{Added, added, exposures};
+pub use review::sinks::{REDIRECTS_PLAINTEXT, earlier_deletion};
+pub use review::{CredentialChanges, NeededApproval, operation_of};
