@@ -246,6 +246,9 @@ pub enum StartError {
         /// The contents of the directory's `REMOVED` file.
         reason: String,
     },
+    /// The cluster's version is too old for this build, and other members still run an earlier one.
+    #[error("could not join the cluster: {0}")]
+    EarlierBuilds(String),
     /// The peer listener could not start.
     #[error("could not listen for peers on {address}")]
     Listen {

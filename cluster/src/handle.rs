@@ -262,6 +262,11 @@ impl Handle {
         self.parts.versions().cluster_version()
     }
 
+    /// Waits while this node's state is that of an earlier release, which the leader has yet to migrate. Cancel-safe.
+    pub async fn wait_for_migration(&self) {
+        crate::node::floor::wait(&self.parts.core).await;
+    }
+
     /// Returns the highest version that all members support, for a new cluster's initial settings.
     /// Cancel-safe.
     ///

@@ -145,8 +145,8 @@ pub struct MembershipView {
 pub enum Departure {
     /// The node was removed, which is permanently recorded in its data directory.
     Removed,
-    /// Another process is running with a copy of this node's data directory.
-    Duplicate(String),
+    /// Another process is running with a copy of this node's data directory, or the cluster still needs earlier builds.
+    Failed(String),
 }
 
 /// Error codes for rejected membership requests. Scripts depend on them, so a code is never renamed.

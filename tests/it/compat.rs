@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_state::VERSION;
-use peat_gateway_state::version_gates::CHECKPOINTS_FROM;
+use peat_gateway_state::version_gates::FLOOR_VERSION;
 use serde_json::{Map, Value, json};
 
 use crate::support::api::Api;
@@ -70,8 +70,23 @@ async fn is_unchanged(api: &Api, path: &str, expected: &Value) {
     }
 }
 
+/// Returns the responses that a fixture's build has given, by path.
+pub fn responses_of(fixture: &Path) -> Map<String, Value> {
+    let responses = fs::read_to_string(fixture.join("answers.json")).expect("the responses");
+    serde_json::from_str(&responses).expect("responses by path")
+}
+
+/// Checks that a node still gives a fixture's responses.
+pub async fn has_everything(api: &Api, responses: &Map<String, Value>) {
+    assert!(responses.len() > 20, "only {} responses", responses.len());
+    // Reading credentials writes an audit entry, so they are read once, at the end.
+    for (path, expected) in responses.iter().filter(|(path, _)| !path.ends_with("/credentials")) {
+        is_unchanged(api, path, expected).await;
+    }
+}
+
 /// Returns environment variables that set a process's clock to a minute after the newest recorded event.
-fn clock_of(responses: &Map<String, Value>) -> [(&'static str, String); 3] {
+pub fn clock_of(responses: &Map<String, Value>) -> [(&'static str, String); 3] {
     let events = responses["/orgs/acme/journal?limit=1000"].as_array().expect("events");
     let newest = events.iter().filter_map(|event| event["timestamp_ms"].as_u64()).max();
     let newest = Duration::from_millis(newest.expect("an event has a time"));
@@ -86,7 +101,7 @@ fn clock_of(responses: &Map<String, Value>) -> [(&'static str, String); 3] {
 }
 
 /// Waits until a node is ready.
-async fn ready(api: &Api) {
+pub async fn ready(api: &Api) {
     wait_for("the node to be ready", JOIN_TIMEOUT, || async {
         let response = api.get("/readyz").await?;
         if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
@@ -144,28 +159,6 @@ async fn lists_upgrade(api: &Api, is_pending: bool) {
     assert!(!health["problems"].to_string().contains("upgrade"), "{health}");
 }
 
-async fn features_of_version_8_are_rejected(api: &Api) {
-    let retention = json!({ "max_bytes": 1 << 30 });
-    let act = json!({ "kind": "limit_history", "retention": retention });
-    for (method, path, body) in [
-        (reqwest::Method::PUT, "/orgs/new/history/retention", retention),
-        (reqwest::Method::POST, "/orgs/new/approvals", json!({ "act": act, "reason": "disk" })),
-    ] {
-        let problem = api.send(method, path, Some(&body), &[]).await.expect("a response").json();
-        assert_eq!(problem["code"], "version_not_enabled", "{problem}");
-        assert!(problem["detail"].to_string().contains("cluster upgrade"), "{problem}");
-    }
-    if cfg!(feature = "oidc") {
-        // Earlier builds can't read a provider that has a setting they don't know.
-        let provider =
-            json!({ "issuer_url": "https://idp.invalid", "client_id": "c", "max_age_s": 60 });
-        let sent = api.send(reqwest::Method::POST, "/orgs/new/idps", Some(&provider), &[]);
-        let problem = sent.await.expect("a response").json();
-        assert_eq!(problem["code"], "version_not_enabled", "{problem}");
-        assert!(problem["detail"].to_string().contains("max_age_s"), "{problem}");
-    }
-}
-
 #[test]
 fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_nodes_join() {
     let _exclusive = support::exclusive();
@@ -173,10 +166,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
         for fixture in fixtures() {
             let mut cluster = Cluster::prepare(3);
             unpack(&fixture, &mut cluster);
-            let responses =
-                fs::read_to_string(fixture.join("answers.json")).expect("the responses");
-            let responses: Value = serde_json::from_str(&responses).expect("JSON");
-            let responses = responses.as_object().expect("responses by path");
+            let responses = &responses_of(&fixture);
             // Events are retained for an hour, so rewind the node's clock to when they were recorded.
             for (name, value) in clock_of(responses) {
                 cluster.nodes[0].set(name, &value);
@@ -185,12 +175,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             let api = cluster.api(0);
             ready(&api).await;
 
-            assert!(responses.len() > 20, "only {} responses", responses.len());
-            // Reading credentials writes an audit entry, so they are read once, at the end.
-            let is_silent = |path: &str| !path.ends_with("/credentials");
-            for (path, expected) in responses.iter().filter(|(path, _)| is_silent(path)) {
-                is_unchanged(&api, path, expected).await;
-            }
+            has_everything(&api, responses).await;
 
             let admission =
                 api.read("/orgs/acme/formations/field/certificates/drone-2/admission").await;
@@ -201,18 +186,14 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             let ten_years = json!({ "journal_retention_ms": 315_360_000_000_u64 });
             api.patch("/cluster/settings", &ten_years).await;
 
-            // The cluster keeps its old version until an operator finishes the upgrade, and remains fully
-            // usable.
-            let version = version_of(&fixture);
+            // The cluster stays at the floor until an operator finishes the upgrade.
+            let version = version_of(&fixture).max(FLOOR_VERSION);
             let shown = api.read("/cluster").await;
             let upgrade = (&shown["version"], &shown["upgrade"]["to"]);
             assert_eq!(upgrade, (&json!(version), &json!((version < VERSION).then_some(VERSION))));
             lists_upgrade(&api, version < VERSION).await;
             let new = json!({ "org_id": "new", "display_name": "New" });
             api.create("/orgs", &new).await;
-            if version < CHECKPOINTS_FROM {
-                features_of_version_8_are_rejected(&api).await;
-            }
             let raised =
                 wait_for("the upgrade to be finished", Duration::from_secs(30), || async {
                     let response =
@@ -226,7 +207,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
                 .await;
             assert_eq!(raised, json!({ "from": version, "to": VERSION }));
             lists_upgrade(&api, false).await;
-            if version == 4 {
+            if version_of(&fixture) == 4 {
                 // The suspended formation is older than `gate`, but must not take a running formation's port.
                 let port = async |app: &str| {
                     api.read(&format!("/orgs/acme/formations/{app}")).await["mesh_port"].as_u64()

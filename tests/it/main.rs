@@ -61,6 +61,7 @@ mod membership;
 mod memory;
 mod memory_limit;
 mod mesh_enrollment;
+mod migration;
 mod monitoring;
 mod netns;
 mod one_box;

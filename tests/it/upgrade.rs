@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use peat_gateway_state::VERSION;
-use peat_gateway_state::version_gates::FIRST_VERSION;
+use peat_gateway_state::version_gates::{FIRST_VERSION, FLOOR_VERSION};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -266,7 +266,7 @@ impl Rolling {
         let blockers = if previous_version() < VERSION { old_nodes } else { &[] };
         let api = self.cluster.api(node);
         let old = json!([FIRST_VERSION, previous_version()]);
-        let new = json!([FIRST_VERSION, VERSION]);
+        let new = json!([FLOOR_VERSION, VERSION]);
         wait_for("all nodes to report their supported versions", STEP_TIMEOUT, || async {
             let shown = api.get_json("/cluster").await?;
             assert_eq!(shown["version"], self.from, "{shown}");

@@ -1,4 +1,4 @@
-//! Shuts down a node that was removed or duplicated. A removal is written to the data directory first, so
+//! Shuts down a node that was removed, or can't be a member. A removal is written to the data directory first, so
 //! that the node never starts again.
 
 use peat_gateway_state::ids::NodeId;
@@ -20,9 +20,9 @@ impl Exit {
         self.0.subscribe()
     }
 
-    /// Shuts this node down because another process is running with the same ID.
-    pub(super) fn handle_duplicate(&self, reason: String) {
-        self.0.send_replace(Some(Departure::Duplicate(reason)));
+    /// Shuts this node down because it can't be a member now.
+    pub(super) fn fail(&self, reason: String) {
+        self.0.send_replace(Some(Departure::Failed(reason)));
     }
 
     /// Handles this node's removal if a member's error status reports it.

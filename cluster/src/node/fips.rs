@@ -1,25 +1,12 @@
-//! What a node's build and the cluster's state together allow.
+//! Checks this node's build against the cluster's requirement of the FIPS build.
 
 use peat_gateway_crypto::mode::IS_FIPS;
 use peat_gateway_host::problems::Diagnosis;
-use peat_gateway_state::query;
 use peat_gateway_state::query::requires_fips;
-use peat_gateway_state::version_gates::APPROVED_FORMS_FROM;
 
 use super::core::Core;
 use crate::alarm_kinds::AlarmKind;
-use crate::store::Store;
 use peat_gateway_host::causes::chain;
-
-/// Whether this node may prove the cluster token with BLAKE3. The FIPS build does so only while its cluster can still
-/// have members that know nothing else.
-pub(super) fn allows_blake3(store: &Store) -> bool {
-    if !IS_FIPS {
-        return true;
-    }
-    let settings = query::settings(&store.view()).ok().flatten();
-    settings.is_some_and(|settings| settings.version < APPROVED_FORMS_FROM)
-}
 
 /// Raises an alarm while the cluster requires the FIPS build and this node runs the other one.
 ///

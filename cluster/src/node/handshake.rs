@@ -12,6 +12,7 @@ use peat_gateway_proto::cluster as proto;
 use thiserror::Error;
 use tonic::{Code, Extensions, Request, Status};
 
+use super::floor::REMEDY;
 use crate::build_version::is_fips_build;
 use crate::evidence::ShortClusterId;
 use crate::raft::Member;
@@ -20,9 +21,9 @@ use crate::transport::peers::{InvalidAddress, Peers};
 use crate::transport::token::{Claim, TokenKey};
 use crate::wire::versions::versions_from_wire;
 
-/// The metadata key in a response to `Identify` with the clusters that the node ignores. Older builds omit it.
+/// The metadata key in a response to `Identify` with the clusters that the node ignores.
 pub(crate) const IGNORED_CLUSTERS: &str = "peat-ignored-clusters";
-/// The metadata key in a response to `Identify` with the node's build version. Older builds omit it.
+/// The metadata key in a response to `Identify` with the node's build version.
 pub(crate) const BUILD_VERSION: &str = "peat-build-version";
 /// Timeout for a single request.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -116,16 +117,16 @@ impl HandshakeClient {
         let mut challenge = [0; 32];
         random::fill(&mut challenge).map_err(IdentifyError::Challenge)?;
         let mut client = self.peers.unidentified_client(address)?;
-        let (metadata, token_proof) = self.token.prove(Claim::Identify { challenge: &challenge });
-        let request = proto::IdentifyRequest { token_proof, challenge: challenge.to_vec().into() };
+        let metadata = self.token.prove(Claim::Identify { challenge: &challenge });
+        let request = proto::IdentifyRequest { challenge: challenge.to_vec().into() };
         let call = client.identify(Request::from_parts(metadata, Extensions::new(), request));
         let response = with_timeout(call).await;
-        let response = response.map_err(|status| CallError::new(address, self.explain(status)))?;
+        let response = response.map_err(|status| CallError::new(address, explain(status)))?;
         let (metadata, response, _) = response.into_parts();
         let ignored = metadata.get(IGNORED_CLUSTERS).and_then(|value| value.to_str().ok());
         let build_version = metadata.get(BUILD_VERSION).and_then(|value| value.to_str().ok());
         let claim = Claim::Identified { challenge: &challenge, node_id: response.node_id };
-        if !self.token.verify(claim, &metadata, &response.token_proof) {
+        if !self.token.verify(claim, &metadata) {
             return Err(IdentifyError::WrongToken { address: address.to_owned() });
         }
         let incomplete = || IdentifyError::Incomplete { address: address.to_owned() };
@@ -145,17 +146,6 @@ impl HandshakeClient {
         })
     }
 
-    /// An older build takes a request without its form of proof for one with another token.
-    fn explain(&self, status: Status) -> Status {
-        if status.code() != Code::PermissionDenied || self.token.allows_blake3() {
-            return status;
-        }
-        Status::permission_denied(format!(
-            "{}; or that node runs a release without a FIPS build, and must be upgraded first",
-            status.message()
-        ))
-    }
-
     /// Requests that a node persist the cluster ID. Returns the cluster that the node belongs to.
     pub(crate) async fn adopt(
         &self,
@@ -164,10 +154,8 @@ impl HandshakeClient {
         cluster_id: [u8; 16],
     ) -> Result<[u8; 16], Status> {
         let mut client = self.peers.unidentified_client(address)?;
-        let (metadata, token_proof) =
-            self.token.prove(Claim::Adopt { cluster_id: &cluster_id, node_id });
-        let request =
-            proto::AdoptRequest { token_proof, cluster_id: cluster_id.to_vec().into(), node_id };
+        let metadata = self.token.prove(Claim::Adopt { cluster_id: &cluster_id, node_id });
+        let request = proto::AdoptRequest { cluster_id: cluster_id.to_vec().into(), node_id };
         let call = client.adopt(Request::from_parts(metadata, Extensions::new(), request));
         let response = with_timeout(call).await?.into_inner();
         <[u8; 16]>::try_from(response.cluster_id.as_ref())
@@ -183,13 +171,12 @@ impl HandshakeClient {
         boot_id: u64,
     ) -> Result<proto::MembershipResponse, Status> {
         let mut client = self.peers.unidentified_client(address)?;
-        let (metadata, token_proof) = self.token.prove(Claim::Join {
+        let metadata = self.token.prove(Claim::Join {
             cluster_id: &cluster_id,
             node_id: member.node_id,
             peer_address: &member.peer_address,
         });
         let request = proto::JoinRequest {
-            token_proof,
             cluster_id: cluster_id.to_vec().into(),
             member: Some(member),
             boot_id,
@@ -200,6 +187,17 @@ impl HandshakeClient {
             Err(_) => Err(Status::deadline_exceeded("request timed out")),
         }
     }
+}
+
+/// A build before 0.1.2 takes this build's proof for that of another token.
+fn explain(status: Status) -> Status {
+    if status.code() != Code::PermissionDenied {
+        return status;
+    }
+    let message = status.message();
+    Status::permission_denied(format!(
+        "{message}; if that node runs a release before 0.1.2, {REMEDY}"
+    ))
 }
 
 async fn with_timeout<T>(

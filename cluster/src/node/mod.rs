@@ -23,6 +23,7 @@ mod departure;
 mod early_election;
 mod find_leader;
 mod fips;
+pub(crate) mod floor;
 mod handshake;
 mod leadership;
 pub(crate) mod membership;
@@ -109,7 +110,7 @@ impl Node {
             if let Some(reason) = self.bootstrap_failure.borrow_and_update().clone() {
                 return reason;
             }
-            if let Some(Departure::Duplicate(reason)) = departure.borrow_and_update().clone() {
+            if let Some(Departure::Failed(reason)) = departure.borrow_and_update().clone() {
                 return reason;
             }
             let running = consensus.borrow_watched().running_state.clone();

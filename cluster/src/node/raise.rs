@@ -16,6 +16,7 @@ use peat_gateway_proto::cluster as proto;
 use peat_gateway_state::command::{Fence, RaiseVersion};
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::record::Upgrade as Who;
+use peat_gateway_state::version_gates::FLOOR_VERSION;
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, VERSION};
 use tokio_util::sync::CancellationToken;
 
@@ -102,10 +103,7 @@ impl VersionUpgrader<'_> {
         actor: Actor,
         without: &[NodeId],
     ) -> Result<VersionRaised, RaiseError> {
-        let leadership = *self.core.leadership.borrow();
-        let Leadership::Leader { term, epoch } = leadership else {
-            return Err(RaiseError::Unavailable("this node is not the leader yet".to_owned()));
-        };
+        self.fence()?;
         let from = self.versions.cluster_version();
         let mut members = status::members(self.core, QUERY_TIMEOUT).await;
         members.retain(|member| member.versions.is_some() || !without.contains(&member.node_id));
@@ -117,8 +115,33 @@ impl VersionUpgrader<'_> {
         if !held_back_by.is_empty() {
             return Err(RaiseError::HeldBack(held_back_by.join("; ")));
         }
-        let fence = Fence { term, epoch: Some(epoch) };
-        let command = Command::RaiseVersion(RaiseVersion { fence, version: to });
+        self.raise_to(actor, to).await
+    }
+
+    /// Returns this leader's fence.
+    fn fence(&self) -> Result<Fence, RaiseError> {
+        match *self.core.leadership.borrow() {
+            Leadership::Leader { term, epoch } => Ok(Fence { term, epoch: Some(epoch) }),
+            Leadership::Follower => {
+                Err(RaiseError::Unavailable("this node is not the leader yet".to_owned()))
+            }
+        }
+    }
+
+    /// Returns the actor of a raise that no operator has requested.
+    pub(super) fn own_actor(&self) -> Actor {
+        let principal = format!("node:{}", self.core.node_id());
+        Actor { principal, source: String::new(), request_id: String::new(), method: None }
+    }
+
+    /// On the leader, raises the version without asking the members.
+    pub(super) async fn raise_to(
+        &self,
+        actor: Actor,
+        to: u16,
+    ) -> Result<VersionRaised, RaiseError> {
+        let from = self.versions.cluster_version();
+        let command = Command::RaiseVersion(RaiseVersion { fence: self.fence()?, version: to });
         let envelope = Envelope::new(actor, command);
         let committed = match self.proposals.propose_leader_work(&envelope, RAISE_TIMEOUT).await {
             Ok(committed) => committed,
@@ -136,17 +159,14 @@ impl VersionUpgrader<'_> {
 
     /// Raises the version if all members are upgraded and agree.
     async fn raise_if_all_agree(&self) {
-        if self.versions.cluster_version() >= VERSION {
+        if !(FLOOR_VERSION..VERSION).contains(&self.versions.cluster_version()) {
             return;
         }
         let upgrade = self.versions.upgrade(&status::members(self.core, QUERY_TIMEOUT).await);
         let Some(Upgrade { automatic_in: Some(Duration::ZERO), .. }) = upgrade else {
             return;
         };
-        let principal = format!("node:{}", self.core.node_id());
-        let actor =
-            Actor { principal, source: String::new(), request_id: String::new(), method: None };
-        if let Err(error) = self.raise_locally(actor, &[]).await {
+        if let Err(error) = self.raise_locally(self.own_actor(), &[]).await {
             tracing::warn!(%error, "could not finish the upgrade");
         }
     }

@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use openraft::Snapshot;
 use peat_gateway_host::problems::Diagnosis;
-use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::snapshot::{SnapshotPart, SnapshotPartResponse};
 use peat_gateway_proto::stored::SnapshotHeader;
 use tokio::time::{Instant, sleep};
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use super::core::{Core, Raft};
 use crate::alarm_kinds::AlarmKind;
@@ -23,7 +22,6 @@ use crate::store::space::{Space, SpaceLimits, measure};
 use crate::store::{IncomingSnapshot, SnapshotData, Store, StoreError};
 use crate::transport::admission::LogRateLimiter;
 use crate::transport::snapshot::decompress;
-use crate::transport::snapshot_file;
 use crate::transport::snapshot_io::internal;
 use crate::wire::rpc;
 use crate::wire::stored::vote_to_stored;
@@ -95,17 +93,6 @@ impl SnapshotReceiver {
         tokio::spawn(receiving).await.map_err(internal)?
     }
 
-    /// Receives and installs a whole snapshot from an older build.
-    ///
-    /// # Errors
-    /// Same as [`SnapshotReceiver::receive_part`].
-    pub(super) async fn receive_file(
-        &self,
-        chunks: Streaming<proto::SnapshotChunk>,
-    ) -> Result<Vote, Status> {
-        self.0.logged(self.0.receive_file(chunks).await)
-    }
-
     /// Reports the progress, and drops a transfer that is no longer needed. Never returns.
     pub(super) async fn watch(&self) {
         let shared = &*self.0;
@@ -172,14 +159,6 @@ impl Shared {
         let own = installed?;
         *transfer = Some(Transfer::Installed(header, own));
         Ok(ended(&own))
-    }
-
-    async fn receive_file(&self, chunks: Streaming<proto::SnapshotChunk>) -> Result<Vote, Status> {
-        let (vote, file) = snapshot_file::receive(chunks).await?;
-        self.forget(&mut *self.transfer.lock().await).await;
-        let reserve_bytes = self.reserve_bytes(self.space().await?);
-        let data = self.store.receive_snapshot_file(file, reserve_bytes).await.map_err(rejected)?;
-        self.install(vote, data).await
     }
 
     /// Logs a failure, but not each time that the leader retries.

@@ -116,6 +116,7 @@ impl Node {
     async fn start_parts(config: ClusterConfig, guard: Option<Guard>) -> Result<Node, StartError> {
         let bootstrap_mode = BootstrapMode::of(&config);
         let raft_config = raft_config(&config.timing)?;
+        super::floor::check_members(&config).await?;
         let data_dir = config.data_dir.clone();
         let is_orchestrated = config.membership.orchestrator.is_some();
         let open = move || {
@@ -180,10 +181,7 @@ impl Node {
                 let reason = store.failure().borrow().clone();
                 StartError::Consensus(reason.unwrap_or_else(|| error.to_string()))
             })?;
-        let token = TokenKey::new(&config.cluster_token, {
-            let store = store.clone();
-            move || super::fips::allows_blake3(&store)
-        });
+        let token = TokenKey::new(&config.cluster_token);
         let shutdown = CancellationToken::new();
         let clocks = Arc::new(Clocks::new());
         let (leadership_sender, leadership) = watch::channel(Leadership::Follower);

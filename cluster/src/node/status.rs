@@ -10,7 +10,7 @@ use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::stored::VoterSet;
 use peat_gateway_state::VERSION;
 use peat_gateway_state::ids::{Hash32, NodeId};
-use peat_gateway_state::version_gates::FIRST_VERSION;
+use peat_gateway_state::version_gates::FLOOR_VERSION;
 use tonic::{Response, Status};
 
 use super::core::Core;
@@ -124,7 +124,7 @@ pub(crate) fn add_membership(core: &Core, status: &mut proto::StatusResponse) {
 pub(crate) fn own_versions(core: &Core) -> NodeVersions {
     let ran = core.started.elapsed();
     let agrees_in = core.timing.upgrade_delay.saturating_sub(ran);
-    NodeVersions { min: FIRST_VERSION, max: VERSION, agrees_in }
+    NodeVersions { min: FLOOR_VERSION, max: VERSION, agrees_in }
 }
 
 /// Queries a node for its status.

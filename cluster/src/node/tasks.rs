@@ -21,7 +21,7 @@ use super::monitor::{
 use super::other_clusters::survey::Survey;
 use super::parts::Parts;
 use super::readiness::watch_recovery;
-use super::{fips, leadership, quorum_loss, quorum_probe, raise, versions};
+use super::{fips, floor, leadership, quorum_loss, quorum_probe, raise, versions};
 use crate::config::StorageLimits;
 use crate::status::Leadership;
 use crate::store::PeerAcksFile;
@@ -104,6 +104,7 @@ impl Tasks<'_> {
             versions::persist_cluster_version(parts.versions(), shutdown).await;
         });
         self.spawn(|parts, shutdown| async move {
+            shutdown.run_until_cancelled(floor::migrate(parts.upgrader(), &parts.exit)).await;
             raise::raise_when_all_agree(parts.upgrader(), shutdown).await;
         });
     }

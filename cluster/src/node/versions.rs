@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use peat_gateway_state::record::Upgrade as Who;
-use peat_gateway_state::version_gates::FIRST_VERSION;
+use peat_gateway_state::version_gates::{FIRST_VERSION, FLOOR_VERSION};
 use peat_gateway_state::{Command, Envelope, VERSION, query};
 use tokio_util::sync::CancellationToken;
 
@@ -80,7 +80,8 @@ impl Versions<'_> {
     /// # Errors
     /// A message that states whether the node needs a newer or an older build.
     pub(crate) fn check_member_version(&self, versions: NodeVersions) -> Result<(), String> {
-        let version = self.cluster_version();
+        // A cluster that has no version yet gets at least this one.
+        let version = self.cluster_version().max(FLOOR_VERSION);
         if (versions.min..=versions.max).contains(&version) {
             return Ok(());
         }

@@ -71,7 +71,7 @@ fn outdated(copies: Copies) -> Copies {
 fn try_recovery(directory: &Directory, survivor: &Survivor) -> Recovery {
     tracing::warn!("the data directory is corrupt; checking how much of it can be recovered");
     match survey_of(directory, survivor, Keep::All) {
-        Ok(survey) if survivor.has_settings(Keep::All) => {
+        Ok(survey) if survivor.cluster_version(Keep::All).is_some() => {
             Recovery::Keeps { kept: survey.kept_index, lost: survey.lost_entries }
         }
         Ok(_) | Err(_) => Recovery::Impossible,

@@ -14,7 +14,7 @@ use peat_gateway_state::record::{
     ClusterSettings, EnrollmentPolicy, OrganizationQuotas, SealedSecret, SinkFilter, SinkKind,
     SinkStart,
 };
-use peat_gateway_state::version_gates::FIRST_VERSION;
+use peat_gateway_state::version_gates::FLOOR_VERSION;
 use peat_gateway_state::{Command, Envelope, Outcome, RejectionKind, query};
 
 use super::history::{History, LeaderWork};
@@ -166,7 +166,7 @@ pub(super) fn initialize(term: u64, cluster_id: [u8; 16]) -> Envelope {
     let settings = ClusterSettings {
         cluster_id,
         seal_domain: [1; 16],
-        version: FIRST_VERSION,
+        version: FLOOR_VERSION,
         // Longer than any clock jump, because a retry with an expired key would be applied again.
         idempotency_retention_ms: 24 * 3_600_000,
         journal_retention_ms: 0,

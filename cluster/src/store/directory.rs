@@ -311,6 +311,11 @@ impl Directory {
         }
     }
 
+    /// Returns the cluster version that a directory's `FORMAT` has; `None` without that file.
+    pub(crate) fn marked_version(root: &Path) -> Option<u16> {
+        fs::read_to_string(root.join("FORMAT")).ok().map(|text| marked_version(&text))
+    }
+
     /// Rejects a directory whose cluster version this build doesn't support.
     pub(super) fn check_cluster(&self, version: u16) -> Result<(), StartError> {
         if version < FIRST_VERSION {

@@ -22,7 +22,6 @@ pub(crate) mod peer_acks;
 pub(crate) mod peers;
 pub(crate) mod routes;
 pub(crate) mod snapshot;
-pub(crate) mod snapshot_file;
 pub(crate) mod snapshot_io;
 pub(crate) mod tls;
 pub(crate) mod token;

@@ -22,7 +22,6 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
 use super::peers::{Lane, Peer};
-use super::snapshot_file;
 use super::snapshot_io::{blocking, internal};
 use crate::raft::{TypeConfig, Vote};
 use crate::store::{OutgoingSnapshot, SnapshotData};
@@ -74,10 +73,6 @@ pub(crate) async fn send(
     };
     let log = |status: &Status| peer.log_snapshot_failure(status);
     let response = match transfer.call(transfer.part.clone()).await {
-        Err(status) if status.code() == Code::Unimplemented => {
-            let sending = snapshot_file::send(peer, vote, transfer.snapshot, part_timeout);
-            return sending.await.inspect_err(log);
-        }
         Err(status) if status.code() == Code::DeadlineExceeded => {
             proto::SnapshotPartResponse::default()
         }

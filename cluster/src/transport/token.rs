@@ -1,17 +1,8 @@
 //! Proof of possession of the cluster token, so that both sides of a bootstrap authenticate without sending it.
-//!
-//! ```text
-//!                                             HMAC, in the metadata     BLAKE3, in the message
-//!   builds before cluster version 11          ignored                   sent and required
-//!   standard build                            sent and preferred        sent and accepted
-//!   FIPS build in a cluster below version 11  sent and preferred        sent and accepted
-//!   FIPS build otherwise                      sent and required         never computed
-//! ```
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use bytes::Bytes;
-use peat_gateway_crypto::cluster_token::{Form, Proof, Token};
+use peat_gateway_crypto::cluster_token::{Proof, Token};
 use tonic::metadata::{MetadataMap, MetadataValue};
 
 const HMAC_PROOF: &str = "peat-token-proof-bin";
@@ -33,17 +24,12 @@ pub(crate) enum Claim<'a> {
 #[derive(Clone)]
 pub(crate) struct TokenKey {
     token: Arc<RwLock<Token>>,
-    allows_blake3: Arc<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl TokenKey {
     /// Any token works, even an empty one, provided that all nodes share it.
-    pub(crate) fn new(
-        token: &str,
-        allows_blake3: impl Fn() -> bool + Send + Sync + 'static,
-    ) -> Self {
-        let token = Arc::new(RwLock::new(Token::new(token)));
-        Self { token, allows_blake3: Arc::new(allows_blake3) }
+    pub(crate) fn new(token: &str) -> Self {
+        Self { token: Arc::new(RwLock::new(Token::new(token))) }
     }
 
     /// Replaces the token. Returns `false` if it is unchanged.
@@ -53,42 +39,32 @@ impl TokenKey {
         std::mem::replace(&mut *token, new.clone()) != new
     }
 
-    /// Whether this node can authenticate to builds from before cluster version 11.
-    pub(crate) fn allows_blake3(&self) -> bool {
-        (self.allows_blake3)()
-    }
-
-    /// Proves a claim. Returns the metadata to send, and the message's field `token_proof`.
-    pub(crate) fn prove(&self, claim: Claim<'_>) -> (MetadataMap, Bytes) {
+    /// Proves a claim. Returns the metadata to send.
+    pub(crate) fn prove(&self, claim: Claim<'_>) -> MetadataMap {
         let mut metadata = MetadataMap::new();
-        let hmac = self.proof(Form::Hmac, claim);
-        metadata.insert_bin(HMAC_PROOF, MetadataValue::from_bytes(hmac.as_bytes()));
-        let blake3 = self.allows_blake3().then(|| self.proof(Form::Blake3, claim));
-        let field = blake3.map(|proof| Bytes::copy_from_slice(proof.as_bytes()));
-        (metadata, field.unwrap_or_default())
+        metadata.insert_bin(HMAC_PROOF, MetadataValue::from_bytes(self.proof(claim).as_bytes()));
+        metadata
     }
 
     /// Verifies what a peer has sent for a claim, in constant time.
-    pub(crate) fn verify(&self, claim: Claim<'_>, metadata: &MetadataMap, field: &[u8]) -> bool {
-        match metadata.get_bin(HMAC_PROOF).map(MetadataValue::to_bytes) {
-            Some(hmac) => hmac.is_ok_and(|hmac| self.proof(Form::Hmac, claim).matches(&hmac)),
-            None => self.allows_blake3() && self.proof(Form::Blake3, claim).matches(field),
-        }
+    pub(crate) fn verify(&self, claim: Claim<'_>, metadata: &MetadataMap) -> bool {
+        let sent = metadata.get_bin(HMAC_PROOF).and_then(|value| value.to_bytes().ok());
+        sent.is_some_and(|sent| self.proof(claim).matches(&sent))
     }
 
-    fn proof(&self, form: Form, claim: Claim<'_>) -> Proof {
+    fn proof(&self, claim: Claim<'_>) -> Proof {
         let token = self.token.read().unwrap_or_else(PoisonError::into_inner);
         match claim {
-            Claim::Identify { challenge } => token.prove(form, b"identify", &[challenge]),
+            Claim::Identify { challenge } => token.prove(b"identify", &[challenge]),
             Claim::Identified { challenge, node_id } => {
-                token.prove(form, b"identified", &[challenge, &node_id.to_be_bytes()])
+                token.prove(b"identified", &[challenge, &node_id.to_be_bytes()])
             }
             Claim::Adopt { cluster_id, node_id } => {
-                token.prove(form, b"adopt", &[cluster_id, &node_id.to_be_bytes()])
+                token.prove(b"adopt", &[cluster_id, &node_id.to_be_bytes()])
             }
             Claim::Join { cluster_id, node_id, peer_address } => {
                 let parts = [cluster_id, &node_id.to_be_bytes(), peer_address.as_bytes()];
-                token.prove(form, b"join", &parts)
+                token.prove(b"join", &parts)
             }
         }
     }
@@ -100,59 +76,36 @@ mod tests {
 
     const CLAIM: Claim<'_> = Claim::Identify { challenge: b"challenge" };
 
-    fn standard(token: &str) -> TokenKey {
-        TokenKey::new(token, || true)
-    }
-
-    fn fips(token: &str) -> TokenKey {
-        TokenKey::new(token, || false)
-    }
-
     fn convinces(
         sender: &TokenKey,
         sent: Claim<'_>,
         receiver: &TokenKey,
         claim: Claim<'_>,
     ) -> bool {
-        let (metadata, field) = sender.prove(sent);
-        receiver.verify(claim, &metadata, &field)
+        receiver.verify(claim, &sender.prove(sent))
     }
 
     #[test]
-    fn both_builds_accept_each_other_exactly_if_they_have_the_same_token() {
-        for sender in [standard("secret"), fips("secret")] {
-            for receiver in [standard, fips] {
-                assert!(convinces(&sender, CLAIM, &receiver("secret"), CLAIM));
-                assert!(!convinces(&sender, CLAIM, &receiver("Secret"), CLAIM));
-            }
-            assert!(!sender.verify(CLAIM, &MetadataMap::new(), b""));
-        }
-    }
-
-    #[test]
-    fn the_released_form_is_sent_and_accepted_only_while_it_is_allowed() {
-        let released = "25cc6bdbe6dc98135e5a8f6ba0b0c9ff59c2d9624111b11a78ea14cb7a244543";
-        let released = hex::decode(released).unwrap();
-        assert_eq!(standard("secret").prove(CLAIM).1, released);
-        assert!(standard("secret").verify(CLAIM, &MetadataMap::new(), &released));
-        assert!(!standard("Secret").verify(CLAIM, &MetadataMap::new(), &released));
-        assert!(fips("secret").prove(CLAIM).1.is_empty());
-        assert!(!fips("secret").verify(CLAIM, &MetadataMap::new(), &released));
+    fn nodes_accept_each_other_exactly_if_they_have_the_same_token() {
+        let sender = TokenKey::new("secret");
+        assert!(convinces(&sender, CLAIM, &TokenKey::new("secret"), CLAIM));
+        assert!(!convinces(&sender, CLAIM, &TokenKey::new("Secret"), CLAIM));
+        assert!(!sender.verify(CLAIM, &MetadataMap::new()));
     }
 
     #[test]
     fn replacing_the_token_affects_every_clone_and_invalidates_the_old_one() {
-        let key = standard("old");
+        let key = TokenKey::new("old");
         let held = key.clone();
         assert!(key.replace("new"));
         assert!(!key.replace("new"));
-        assert!(convinces(&held, CLAIM, &standard("new"), CLAIM));
-        assert!(!convinces(&held, CLAIM, &standard("old"), CLAIM));
+        assert!(convinces(&held, CLAIM, &TokenKey::new("new"), CLAIM));
+        assert!(!convinces(&held, CLAIM, &TokenKey::new("old"), CLAIM));
     }
 
     #[test]
     fn a_proof_is_valid_only_for_its_claim() {
-        let key = standard("secret");
+        let key = TokenKey::new("secret");
         let claims = [
             CLAIM,
             Claim::Identified { challenge: b"challenge", node_id: 7 },

@@ -68,40 +68,6 @@ pub struct VoteResponse {
     pub last_log: ::core::option::Option<super::super::stored::v1::LogId>,
 }
 #[allow(clippy::all)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SnapshotChunk {
-    #[prost(oneof = "snapshot_chunk::Part", tags = "1, 2")]
-    pub part: ::core::option::Option<snapshot_chunk::Part>,
-}
-/// Nested message and enum types in `SnapshotChunk`.
-pub mod snapshot_chunk {
-    #[allow(clippy::all)]
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Part {
-        #[prost(message, tag = "1")]
-        Start(super::SnapshotStart),
-        /// Bytes of the snapshot file, in order.
-        #[prost(bytes, tag = "2")]
-        Data(::prost::bytes::Bytes),
-    }
-}
-#[allow(clippy::all)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SnapshotStart {
-    #[prost(message, optional, tag = "1")]
-    pub vote: ::core::option::Option<super::super::stored::v1::Vote>,
-    #[prost(message, optional, tag = "2")]
-    pub header: ::core::option::Option<super::super::stored::v1::SnapshotHeader>,
-    #[prost(uint64, tag = "3")]
-    pub size: u64,
-}
-#[allow(clippy::all)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SnapshotResponse {
-    #[prost(message, optional, tag = "1")]
-    pub vote: ::core::option::Option<super::super::stored::v1::Vote>,
-}
-#[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferLeaderRequest {
     #[prost(message, optional, tag = "1")]
@@ -120,14 +86,10 @@ pub struct TransferLeaderResponse {
     #[prost(string, tag = "2")]
     pub reason: ::prost::alloc::string::String,
 }
+/// This request, its response, AdoptRequest and JoinRequest prove the cluster token in the metadata `peat-token-proof-bin`.
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IdentifyRequest {
-    /// BLAKE3 hash of the request, keyed with the cluster token that all nodes of a cluster share. Builds with
-    /// cluster version 11 also send every proof as an HMAC in the metadata `peat-token-proof-bin`, and the FIPS build
-    /// then leaves this field empty.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub token_proof: ::prost::bytes::Bytes,
     /// 32 random bytes, which prevent replay of an old response.
     #[prost(bytes = "bytes", tag = "2")]
     pub challenge: ::prost::bytes::Bytes,
@@ -142,9 +104,6 @@ pub struct IdentifyResponse {
     pub cluster_id: ::prost::bytes::Bytes,
     #[prost(message, optional, tag = "3")]
     pub member: ::core::option::Option<super::super::stored::v1::Member>,
-    /// The same keyed hash over the challenge and the responder's ID, proving that it has the token too.
-    #[prost(bytes = "bytes", tag = "4")]
-    pub token_proof: ::prost::bytes::Bytes,
     #[prost(message, optional, tag = "20")]
     pub versions: ::core::option::Option<NodeVersions>,
     /// All members known to the node. Empty until its cluster is initialized.
@@ -170,8 +129,6 @@ pub struct NodeVersions {
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdoptRequest {
-    #[prost(bytes = "bytes", tag = "1")]
-    pub token_proof: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "2")]
     pub cluster_id: ::prost::bytes::Bytes,
     /// The intended recipient. Any other node rejects the request.
@@ -578,8 +535,6 @@ pub struct MembershipChanged {
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JoinRequest {
-    #[prost(bytes = "bytes", tag = "1")]
-    pub token_proof: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "2")]
     pub cluster_id: ::prost::bytes::Bytes,
     #[prost(message, optional, tag = "3")]
@@ -794,32 +749,6 @@ pub mod raft_client {
                 .insert(GrpcMethod::new("peat.gateway.cluster.v1.Raft", "PreVote"));
             self.inner.unary(req, path, codec).await
         }
-        pub async fn install_snapshot(
-            &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::SnapshotChunk>,
-        ) -> std::result::Result<
-            tonic::Response<super::SnapshotResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/peat.gateway.cluster.v1.Raft/InstallSnapshot",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("peat.gateway.cluster.v1.Raft", "InstallSnapshot"),
-                );
-            self.inner.client_streaming(req, path, codec).await
-        }
         pub async fn transfer_leader(
             &mut self,
             request: impl tonic::IntoRequest<super::TransferLeaderRequest>,
@@ -886,13 +815,6 @@ pub mod raft_server {
             &self,
             request: tonic::Request<super::VoteRequest>,
         ) -> std::result::Result<tonic::Response<super::VoteResponse>, tonic::Status>;
-        async fn install_snapshot(
-            &self,
-            request: tonic::Request<tonic::Streaming<super::SnapshotChunk>>,
-        ) -> std::result::Result<
-            tonic::Response<super::SnapshotResponse>,
-            tonic::Status,
-        >;
         async fn transfer_leader(
             &self,
             request: tonic::Request<super::TransferLeaderRequest>,
@@ -1149,53 +1071,6 @@ pub mod raft_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/peat.gateway.cluster.v1.Raft/InstallSnapshot" => {
-                    #[allow(non_camel_case_types)]
-                    struct InstallSnapshotSvc<T: Raft>(pub Arc<T>);
-                    impl<
-                        T: Raft,
-                    > tonic::server::ClientStreamingService<super::SnapshotChunk>
-                    for InstallSnapshotSvc<T> {
-                        type Response = super::SnapshotResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::SnapshotChunk>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Raft>::install_snapshot(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = InstallSnapshotSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.client_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

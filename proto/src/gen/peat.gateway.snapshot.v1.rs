@@ -40,7 +40,6 @@ pub mod snapshots_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// A build without this service receives a whole snapshot through `Raft.InstallSnapshot`.
     #[derive(Debug, Clone)]
     pub struct SnapshotsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -175,7 +174,6 @@ pub mod snapshots_server {
             tonic::Status,
         >;
     }
-    /// A build without this service receives a whole snapshot through `Raft.InstallSnapshot`.
     #[derive(Debug)]
     pub struct SnapshotsServer<T> {
         inner: Arc<T>,

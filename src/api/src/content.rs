@@ -123,7 +123,9 @@ async fn erase_document(
     WriteRequestWithQuery(request, query): WriteRequestWithQuery<Empty, ErasureQuery>,
 ) -> HandlerResult<DocumentStatus> {
     let allows_unknown = query.unknown == Some(true);
-    Ok(accepted(api.service.erase_document(&request.call, &org, &app, &key, allows_unknown).await?))
+    Ok(accepted(
+        api.service.documents.erase(&request.call, &org, &app, &key, allows_unknown).await?,
+    ))
 }
 
 /// Ends a document's divergence in favor of one version. Devices that keep another then count as lagging. Choosing a

@@ -138,7 +138,6 @@ impl AttemptLog {
     }
 
     async fn report_once<J: Journal>(&self, journal: &J, request: &str) -> Result<(), WorkError> {
-        let stores_events = journal.supports_repairs();
         self.date_new_failure(journal)?;
         let (update, halt, failing_since) = {
             let mut pending = self.pending();
@@ -148,12 +147,7 @@ impl AttemptLog {
             let attempts = pending
                 .attempts
                 .drain(..)
-                .map(|attempt| Attempt {
-                    request: request.to_owned(),
-                    event_id: attempt.event_id.filter(|_| stores_events),
-                    document: attempt.document.filter(|_| stores_events),
-                    ..attempt
-                })
+                .map(|attempt| Attempt { request: request.to_owned(), ..attempt })
                 .collect();
             (
                 SinkUpdate::Tried { attempts, last_failure: failure },
@@ -204,7 +198,7 @@ impl AttemptLog {
         let org = &self.sink.org_id;
         let sink = &self.sink.sink_id;
         let history = journal.history(org, sink).map_err(unreadable)?;
-        if !journal.supports_repairs() || history.warnings.unwrap_or_default() == warnings {
+        if history.warnings.unwrap_or_default() == warnings {
             return Ok(());
         }
         for warning in &warnings {

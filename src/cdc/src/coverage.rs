@@ -33,7 +33,7 @@ pub fn current(view: &dyn Reader, sink: &Sink) -> Result<Coverage, ReadError> {
     let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
     if let Ok(settings) = Settings::read(&sink.sink_type) {
         let changed_at = sink.changed.as_ref().map_or(0, |changed| changed.at);
-        let opening = settings.located_opening(sink, &cursor);
+        let opening = settings.opening(sink, &cursor);
         coverage.periods.get_or_insert_with(|| DeliveryPeriods::unrecorded(sink, opening.location));
         let head = query::journal_bounds(view, &sink.org_id)?.last;
         coverage.open(&sink.filter, opening, head, changed_at);
@@ -107,17 +107,11 @@ pub fn describe(reason: SkipReason) -> &'static str {
 
 impl Settings {
     /// Describes the destination that delivery resumes with.
-    pub fn opening(&self, cursor: &Cursor) -> Opening {
+    pub fn opening(&self, sink: &Sink, cursor: &Cursor) -> Opening {
+        let payload = sink.payload.unwrap_or_default();
         let mut opening = Opening::default();
         opening.destination = fingerprint(self.place().as_bytes());
         opening.through = cursor.highest();
-        opening
-    }
-
-    /// Like [`Settings::opening`], with the fields of cluster version 11.
-    pub fn located_opening(&self, sink: &Sink, cursor: &Cursor) -> Opening {
-        let payload = sink.payload.unwrap_or_default();
-        let mut opening = self.opening(cursor);
         opening.location = Some(SinkLocation {
             fingerprint: fingerprint(self.location(payload).as_bytes()),
             removes_content: self.removes_content(payload),

@@ -9,7 +9,6 @@ use peat_gateway_crypto::sha256;
 use peat_gateway_mesh::decode::ApplicationKey;
 use peat_gateway_state::command::CoverageUpdate;
 use peat_gateway_state::record::{Cursor, Sink};
-use peat_gateway_state::version_gates::DELIVERY_PERIODS_FROM;
 use peat_gateway_state::{ReadError, query};
 use thiserror::Error;
 
@@ -60,7 +59,7 @@ pub(crate) async fn for_delivery<J: Journal>(
     sink: &Sink,
     cursor: &Cursor,
 ) -> Result<Opened, OpenError> {
-    let lineage = journal.supports_repairs().then(|| journal.lineage(&sink.org_id)).transpose()?;
+    let lineage = Some(journal.lineage(&sink.org_id)?);
     open(journal, node, sink, true, cursor, lineage).await
 }
 
@@ -90,12 +89,7 @@ async fn open<J: Journal>(
     let format = coverage::format_fingerprint(sink, &settings, &credentials, decoder.fingerprint);
     let mut renderer = Renderer::new(sink, &credentials, decoder)?;
     if let Some(mut recorded) = journal.coverage(sink)? {
-        let has_periods = journal.version() >= DELIVERY_PERIODS_FROM;
-        let mut opening = if has_periods {
-            settings.located_opening(sink, cursor)
-        } else {
-            settings.opening(cursor)
-        };
+        let mut opening = settings.opening(sink, cursor);
         opening.format = Some(format);
         let is_recorded = (recorded.destination, recorded.format, &recorded.filter)
             == (Some(opening.destination), opening.format, &sink.filter);
@@ -108,7 +102,7 @@ async fn open<J: Journal>(
         }
         renderer.deleted = query::deleted_content(journal.view().as_ref(), &sink.org_id)?;
         renderer.reformatted_through = recorded.reformatted_through;
-        if is_for_worker && has_periods {
+        if is_for_worker {
             let sink = sink.clone();
             let due = read_blocking(journal, move |journal| due_erasures(&*journal.view(), &sink));
             renderer.erasures = due.await?.into_keys().collect();

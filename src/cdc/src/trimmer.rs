@@ -85,9 +85,7 @@ async fn suspend_lagging_sinks<J: Journal>(
 ) -> Result<(), WorkError> {
     let is_full = states.was_nearly_full && journal.extent(org).map_err(read_failed)?.nearly_full;
     states.full_since = is_full.then(|| states.full_since.unwrap_or_else(Instant::now));
-    if states.full_since.is_none_or(|since| since.elapsed() < SUSPEND_GRACE_PERIOD)
-        || !journal.supports_dead_letters().map_err(read_failed)?
-    {
+    if states.full_since.is_none_or(|since| since.elapsed() < SUSPEND_GRACE_PERIOD) {
         return Ok(());
     }
     let overdue = unix_ms().saturating_sub(milliseconds(SUSPEND_GRACE_PERIOD));

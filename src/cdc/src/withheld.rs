@@ -7,21 +7,20 @@ use std::collections::BTreeMap;
 
 use peat_gateway_state::command::CoverageUpdate;
 use peat_gateway_state::record::{Sink, WithheldContent};
-use peat_gateway_state::version_gates::DELIVERY_PERIODS_FROM;
 
 use super::decoder::Decoder;
 use super::journal::{Journal, WorkError};
 
 const DISMISSAL: &str = "`sink backfill --dismiss` accepts it as it is";
 
-/// Commits what a decoder has collected. Before cluster version 11, the decoder keeps it instead.
+/// Commits what a decoder has collected.
 pub(crate) async fn record<J: Journal>(
     journal: &J,
     sink: &Sink,
     decoder: &Decoder,
 ) -> Result<(), WorkError> {
     let events = decoder.withheld();
-    if events.is_empty() || journal.version() < DELIVERY_PERIODS_FROM {
+    if events.is_empty() {
         return Ok(());
     }
     journal.report_coverage(sink, CoverageUpdate::Withheld(events.clone())).await?;

@@ -275,8 +275,6 @@ async fn status(context: &Context) -> Result<(), Failure> {
 async fn add_health_problems(context: &Context, cluster: &mut Value) {
     let members = match context.client.send(requests::list_member_health()).await {
         Ok(members) => members.into_json(),
-        // Older gateways don't have the route.
-        Err(error) if error.code() == Some("unknown_path") => return,
         Err(error) => return eprintln!("warning: failed to read the nodes' health: {error}"),
     };
     let nodes = cluster.get_mut(field!(ClusterView: nodes).name()).and_then(Value::as_array_mut);

@@ -277,13 +277,6 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let request = requests::get_document_status(org, &app, &document);
             let mut watched = WatchedStatus { context: &context, request, status };
             watched.wait_for_leader().await?;
-            // Before cluster version 10, only the leader's observer carries out an erasure.
-            if watched.status.erasing && watched.status.erased_at.is_none() {
-                return Err(Failure::new(
-                    Exit::Rejected,
-                    "the erasure is accepted, but the content is still readable",
-                ));
-            }
             watched
                 .wait_while(document_erasure::WAIT_TIMEOUT, document_erasure::has_pending_sink)
                 .await?;

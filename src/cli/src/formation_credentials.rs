@@ -1,7 +1,7 @@
 //! `formation gateway` and `formation credentials`: print what a device needs to join a mesh.
 
 use peat_gateway_api_types::CredentialsView;
-use peat_gateway_client::{Error, requests};
+use peat_gateway_client::requests;
 use serde_json::json;
 
 use super::fields::field;
@@ -10,14 +10,7 @@ use super::{Context, Failure, output, peat_node};
 
 /// Prints the gateway's endpoint ID.
 pub(super) async fn gateway_id(context: &Context, org: &str, app: &str) -> Result<(), Failure> {
-    let id = match context.client.call(requests::get_gateway_identity(org, app)).await {
-        // Earlier releases return the ID only with the credentials.
-        Err(Error::Problem { status: 404, .. }) => {
-            context.check_formation(org, app).await?;
-            context.client.call(requests::get_mesh_credentials(org, app)).await?.gateway_id
-        }
-        identity => identity?.gateway_id,
-    };
+    let id = context.client.call(requests::get_gateway_identity(org, app)).await?.gateway_id;
     let text = match context.format {
         Format::Table => format!("{id}\n"),
         Format::Json => output::json(&json!({"gateway_id": id})),

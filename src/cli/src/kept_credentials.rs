@@ -2,10 +2,10 @@
 
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{CredentialNames, Credentials};
-use peat_gateway_client::{Client, Error, Request};
+use peat_gateway_client::{Client, Request};
 use serde_json::json;
 
-use crate::{Exit, Failure, exit_of};
+use crate::Failure;
 
 /// The credentials in a command's options.
 pub(crate) struct GivenCredentials<'c> {
@@ -19,22 +19,13 @@ impl GivenCredentials<'_> {
     /// Prints a warning that names those that `--credentials-file` removes. `list` returns the stored ones.
     ///
     /// # Errors
-    /// The gateway can't list the credentials, so the request might drop one.
+    /// The credentials can't be listed, so the request might drop one.
     pub(crate) async fn to_keep(
         &self,
         client: &Client,
         list: Request<CredentialNames>,
     ) -> Result<Option<Vec<String>>, Failure> {
-        let mut omitted = match client.call(list).await {
-            Ok(names) => names.fields,
-            Err(error) if exit_of(&error) != Exit::NotFound => return Err(error.into()),
-            Err(_) if self.is_complete => return Ok(None),
-            Err(_) => {
-                let message = "could not keep the stored credentials, because the gateway is an earlier release; \
-                               finish its upgrade, or provide all of them with --credentials-file (`{}` for none)";
-                return Err(Failure::new(Exit::Rejected, message));
-            }
-        };
+        let mut omitted = client.call(list).await?.fields;
         let given = json!(self.credentials);
         omitted.retain(|name| given.get(name).is_none());
         let keeps_signing_secrets = given.get("signing_secret").is_none();
@@ -61,38 +52,4 @@ impl GivenCredentials<'_> {
 /// Whether the gateway generates a credential if necessary, and keeps it in every update that omits it.
 pub(crate) fn is_generated(name: &str) -> bool {
     matches!(name, "signing_secret" | "hash_key")
-}
-
-/// Adds the remedy for a node that doesn't know how to keep or remove a single secret. `edits_single_secret` is whether
-/// the request has a field for that, which an earlier release rejects like any unknown field.
-pub(crate) fn explain_earlier_release(mut error: Error, edits_single_secret: bool) -> Error {
-    if let Error::Problem { code, detail, .. } = &mut error
-        && code == "invalid_body"
-        && edits_single_secret
-    {
-        detail.push_str(
-            "; if the node is an earlier release, it can't keep or remove a single secret: finish its upgrade, or \
-             provide all credentials",
-        );
-    }
-    error
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_remedy_for_an_earlier_release_does_not_depend_on_its_wording() {
-        let explained = |code: &str, edits_single_secret| {
-            let error =
-                Error::Problem { status: 422, code: code.to_owned(), detail: "why".to_owned() };
-            explain_earlier_release(error, edits_single_secret).to_string()
-        };
-        assert!(
-            explained("invalid_body", true).starts_with("why; if the node is an earlier release")
-        );
-        assert_eq!(explained("invalid_body", false), "why (invalid_body)");
-        assert_eq!(explained("invalid_credentials", true), "why (invalid_credentials)");
-    }
 }

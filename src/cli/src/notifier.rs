@@ -13,7 +13,7 @@ use super::amount::{format_duration, format_timestamp};
 use super::durations;
 use super::fields::{columns, items};
 use super::input::{from_secret_json, invalid, json_problem};
-use super::kept_credentials::{GivenCredentials, explain_earlier_release};
+use super::kept_credentials::GivenCredentials;
 use super::output::{self, Column, Format};
 use super::{Connection, Context, Exit, Failure, credential_files};
 
@@ -152,15 +152,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 };
                 body.keep_credentials = given.to_keep(client, names).await?;
             }
-            let keeps_credentials = body.keep_credentials.is_some();
             let request = match org {
                 Some(org) => requests::set_notifier(org, name, &body),
                 None => requests::set_cluster_notifier(name, &body),
             };
-            let notifier = client
-                .call(request.if_match(revision))
-                .await
-                .map_err(|error| explain_earlier_release(error, keeps_credentials))?;
+            let notifier = client.call(request.if_match(revision)).await?;
             let secret =
                 notifier.signing_secret.iter().map(|_| ("NEW SIGNING SECRET", "/signing_secret"));
             context.print_record(

@@ -5,7 +5,7 @@ use peat_gateway_api_types::ReleaseEffect;
 use peat_gateway_api_types::derived_names::sink_name;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::query::ReleaseQuery;
-use peat_gateway_client::{Error, requests};
+use peat_gateway_client::requests;
 
 use super::output::{self, Format};
 use super::{Context, Failure, amount, confirm};
@@ -29,11 +29,7 @@ pub(super) struct Arguments {
 
 /// Runs the subcommand.
 pub(super) async fn run(context: &Context, arguments: Arguments) -> Result<(), Failure> {
-    let effects = match context.client.call(requests::preview_release()).await {
-        // Earlier releases have no preview.
-        Err(Error::Problem { status: 404 | 405, .. }) if !arguments.dry_run => Vec::new(),
-        effects => effects?,
-    };
+    let effects = context.client.call(requests::preview_release()).await?;
     let text: String = effects.iter().map(describe).collect();
     let mut query = ReleaseQuery::default();
     query.force = arguments.force.then_some(true);
@@ -70,8 +66,6 @@ pub(super) async fn describe_recovery_log(context: &Context) -> String {
         Ok(log) => log.read_to.map_or_else(String::new, |time| {
             format!("\nrecovery log: read up to {}\n", amount::format_timestamp(time))
         }),
-        // Older gateways don't have the route.
-        Err(error) if error.code() == Some("unknown_path") => String::new(),
         Err(error) => {
             eprintln!("warning: failed to read the status of the recovery log: {error}");
             String::new()

@@ -88,16 +88,9 @@ pub(super) async fn update(
     } else {
         requests::update_security_settings(&SecuritySettings::default()).body(patch)
     };
-    match client.send(request).await {
-        Ok(response) => {
-            let mut settings = response.json().as_object().cloned().unwrap_or_default();
-            settings.retain(|_, value| !value.is_null());
-            Ok(settings)
-        }
-        // An earlier release has no such settings.
-        Err(error) if patch.is_empty() && exit_of(&error) == Exit::NotFound => Ok(Map::new()),
-        Err(error) => Err(error.into()),
-    }
+    let mut settings = client.send(request).await?.json().as_object().cloned().unwrap_or_default();
+    settings.retain(|_, value| !value.is_null());
+    Ok(settings)
 }
 
 /// Fetches the notice and the banner, which needs neither a role nor a quorum.

@@ -240,7 +240,7 @@ impl Resources {
         let access_log = AccessLog::new(store.clone());
         let status = Status::new(store.clone(), cluster.clone());
         let nodes = Nodes::new(store.clone(), cluster.clone(), rejections.clone());
-        let port_range = PortRange::new(store.clone(), mesh_addresses.clone());
+        let port_range = PortRange::new(mesh_addresses.clone());
         let upgrades = Upgrades::new(cluster.clone());
         let keys = Keys::new(store.clone(), keyring.clone());
         let checkpoints = Checkpoints::new(store.clone(), keyring.clone());

@@ -21,7 +21,7 @@ pub fn encrypt(
     library::encrypt(key, plaintext, context)
 }
 
-/// Encrypts one chunk of a stream whose format doesn't store nonces. Everything else uses [`encrypt`], because
+/// Encrypts with a given nonce, for known-answer tests and those of older streams. The product uses [`encrypt`], because
 /// FIPS 140-3 doesn't approve this.
 ///
 /// The caller must never use a nonce twice with one key: that reveals plaintext, and allows forgeries.

@@ -1,6 +1,6 @@
 //! The proofs with which nodes show each other that they have the cluster token.
 //!
-//! Nodes of different releases verify each other's proofs, so neither form may ever change.
+//! Nodes of different releases verify each other's proofs, so their form may never change.
 
 use std::iter;
 
@@ -11,16 +11,7 @@ use crate::{constant_time, kdf, mac};
 /// Separates the derived keys from any other use of the token.
 const KEY_CONTEXT: &str = "peat-gateway 2026-11 cluster token";
 
-/// How a proof is computed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
-    /// Keyed BLAKE3, which is all that builds before cluster version 11 know. FIPS 140-3 doesn't approve it.
-    Blake3,
-    /// HMAC-SHA256, with a key from HKDF.
-    Hmac,
-}
-
-/// The cluster token. Keys are derived on use, so that a form that isn't used never sees the token.
+/// The cluster token.
 #[derive(Clone)]
 pub struct Token(Zeroizing<Vec<u8>>);
 
@@ -30,23 +21,15 @@ impl Token {
         Self(Zeroizing::new(token.as_bytes().to_vec()))
     }
 
-    /// Authenticates a message of one kind. The boundaries between its parts are authenticated too.
-    pub fn prove(&self, form: Form, kind: &[u8], parts: &[&[u8]]) -> Proof {
+    /// Authenticates a message of one kind with HMAC-SHA256. The boundaries between its parts are authenticated too.
+    pub fn prove(&self, kind: &[u8], parts: &[&[u8]]) -> Proof {
         let mut message = Vec::new();
         for part in iter::once(&kind).chain(parts) {
             message.extend_from_slice(&(part.len() as u64).to_be_bytes());
             message.extend_from_slice(part);
         }
-        match form {
-            Form::Blake3 => {
-                let key = Zeroizing::new(blake3::derive_key(KEY_CONTEXT, &self.0));
-                Proof(blake3::keyed_hash(&key, &message).into())
-            }
-            Form::Hmac => {
-                let key = kdf::derive::<32>(KEY_CONTEXT.as_bytes(), &self.0, &[b"hmac"]);
-                Proof(mac::sign(key.as_slice(), &[&message]))
-            }
-        }
+        let key = kdf::derive::<32>(KEY_CONTEXT.as_bytes(), &self.0, &[b"hmac"]);
+        Proof(mac::sign(key.as_slice(), &[&message]))
     }
 }
 

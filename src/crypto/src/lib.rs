@@ -3,7 +3,7 @@
 //! ```text
 //!   feature       modules                                                  libraries of the standard build
 //!   (none)        sha256, checksum, mode                                   ring, sha2, blake3
-//!   secrets       aead, kdf, mac, cluster_token, constant_time, random     aes-gcm, hkdf, hmac, blake3, subtle, getrandom
+//!   secrets       aead, kdf, mac, cluster_token, constant_time, random     aes-gcm, hkdf, hmac, subtle, getrandom
 //!   ed25519       ed25519                                                  ed25519-dalek
 //!   signatures    signature, streamed_signature                            ring, rsa, p256, p384
 //!   tls           tls                                                      rustls with ring

@@ -10,7 +10,7 @@ use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{Fence, InitializeCluster};
 use peat_gateway_state::query::settings;
 use peat_gateway_state::record::ClusterSettings;
-use peat_gateway_state::version_gates::FIRST_VERSION;
+use peat_gateway_state::version_gates::FLOOR_VERSION;
 use peat_gateway_state::{Command, Outcome, ReadError, Rejection};
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;
@@ -99,8 +99,8 @@ async fn first_version(handle: &Handle) -> u16 {
         match handle.max_common_version(VERSIONS_TIMEOUT).await {
             Ok(version) => return version,
             Err(reason) if started.elapsed() >= VERSIONS_TIMEOUT => {
-                warn!(%reason, "initializing the cluster at version {FIRST_VERSION}");
-                return FIRST_VERSION;
+                warn!(%reason, "initializing the cluster at version {FLOOR_VERSION}");
+                return FLOOR_VERSION;
             }
             Err(_) => tokio::time::sleep(VERSIONS_RETRY_DELAY).await,
         }

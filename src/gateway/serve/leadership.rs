@@ -99,7 +99,7 @@ where
         supervise(running, stop, deposed, shutdown).await
     }
 
-    /// Ensures that the settings exist and that this node has the cluster's key.
+    /// Ensures that the settings exist, that the data is migrated, and that this node has the cluster's key.
     async fn prepare(&self, term: u64) -> Result<(), LeadershipError> {
         loop {
             match initialize(&self.handle, &self.keyring, term).await {
@@ -110,6 +110,7 @@ where
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
+        self.handle.wait_for_migration().await;
         let settings = settings(&self.handle.local_view())?.ok_or(LeadershipError::NoSettings)?;
         check_key(&self.keyring, &settings).await
     }

@@ -169,7 +169,9 @@ where
     }
     let handle = node.handle();
     info!(node_id = %handle.node_id(), bind = %config.gateway.bind, "node started");
+    let removed = node.removed();
     let opened = tokio::select! {
+        () = removed => Ok(None),
         opened = open_keyring(&config, &handle) => opened.map(Some),
         reason = node.failed() => Err(ServeError::Failed(reason)),
         () = shutdown.cancelled() => Ok(None),
@@ -348,7 +350,7 @@ where
     ended.and(stopped)
 }
 
-/// Opens this node's keys. The node has locked and checked the data directory, so a key file may be
+/// Opens this node's keys, and waits until its data is migrated. The node has locked and checked the data directory, so a key file may be
 /// created there.
 async fn open_keyring(
     config: &Config,
@@ -356,6 +358,7 @@ async fn open_keyring(
 ) -> Result<Keyring, ServeError> {
     let keyring = keyring::open(config)?;
     key_check::check_key_at_start(handle, &keyring).await?;
+    handle.wait_for_migration().await;
     Ok(keyring)
 }
 

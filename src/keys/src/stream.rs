@@ -11,13 +11,12 @@
 //! This is the STREAM construction. Only the last chunk is shorter than 64 KiB, and it may be empty. Decryption fails if
 //! chunks are changed, reordered, dropped or appended. Every stream has its own key.
 //!
-//! Form 2 is written since cluster version 11, because the FIPS module approves only nonces that it has chosen. Its limit
+//! Only form 2 is written, because the FIPS module approves only nonces that it has chosen. Its limit
 //! of 2³² chunks is 256 TiB.
 
 use std::io::{self, Read, Write};
 
 use peat_gateway_crypto::{aead, random};
-use peat_gateway_state::version_gates::APPROVED_FORMS_FROM;
 use zeroize::Zeroizing;
 
 use super::envelope::{KEY_BYTES, NONCE_BYTES, TAG_BYTES};
@@ -53,18 +52,15 @@ fn binding(seal_domain: [u8; 16]) -> Binding<'static> {
 }
 
 impl Header {
-    /// Generates a stream's key, and encrypts it with the keyring's active key. All members of a cluster with this version
-    /// can read the stream.
+    /// Generates a stream's key, and encrypts it with the keyring's active key.
     ///
     /// # Errors
     /// `Unavailable` if the provider or the random number generator fails.
     pub async fn generate(
-        cluster_version: u16,
         keyring: &Keyring,
         seal_domain: [u8; 16],
     ) -> Result<(Self, StreamKey), KeyError> {
-        let is_approved = cluster_version >= APPROVED_FORMS_FROM;
-        let form = if is_approved { Form::StoredNonces } else { Form::CounterNonces };
+        let form = Form::StoredNonces;
         let mut key = Zeroizing::new([0; KEY_BYTES]);
         random::fill(key.as_mut_slice())
             .map_err(|error| KeyError::Unavailable(error.to_string()))?;
@@ -145,15 +141,8 @@ impl StreamKey {
     }
 
     fn encrypt(&self, position: &Position, chunk: &[u8]) -> Result<Vec<u8>, random::Error> {
-        match self.form {
-            Form::CounterNonces => {
-                Ok(aead::encrypt_with_counter_nonce(&self.bytes, position, chunk, MAGIC))
-            }
-            Form::StoredNonces => {
-                let encrypted = aead::encrypt(&self.bytes, chunk, &self.context(position))?;
-                Ok([encrypted.nonce.as_slice(), &encrypted.ciphertext].concat())
-            }
-        }
+        let encrypted = aead::encrypt(&self.bytes, chunk, &self.context(position))?;
+        Ok([encrypted.nonce.as_slice(), &encrypted.ciphertext].concat())
     }
 
     fn decrypt(&self, position: &Position, stored: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
@@ -270,8 +259,26 @@ mod tests {
     use super::*;
     use crate::Kek;
 
-    async fn encrypted(version: u16, keyring: &Keyring, content: &[u8]) -> Vec<u8> {
-        let (header, key) = Header::generate(version, keyring, [3; 16]).await.unwrap();
+    /// Encrypts as the releases before cluster version 11 did.
+    async fn encrypted_in_form_1(keyring: &Keyring, content: &[u8]) -> Vec<u8> {
+        let (header, key) = Header::generate(keyring, [3; 16]).await.unwrap();
+        let length = u16::try_from(header.envelope.len()).unwrap().to_le_bytes();
+        let mut stream = [MAGIC.as_slice(), &[1], &[3; 16], &length, &header.envelope].concat();
+        let last = content.len() / CHUNK_BYTES;
+        for number in 0..=last {
+            let chunk =
+                &content[number * CHUNK_BYTES..content.len().min((number + 1) * CHUNK_BYTES)];
+            let nonce = position(number as u64, number == last);
+            stream.extend(aead::encrypt_with_counter_nonce(&key.bytes, &nonce, chunk, MAGIC));
+        }
+        stream
+    }
+
+    async fn encrypted(form: u8, keyring: &Keyring, content: &[u8]) -> Vec<u8> {
+        if form == 1 {
+            return encrypted_in_form_1(keyring, content).await;
+        }
+        let (header, key) = Header::generate(keyring, [3; 16]).await.unwrap();
         let mut stream = Vec::new();
         let mut encryptor = Encryptor::new(&mut stream, &header, key).unwrap();
         content.chunks(10_007).for_each(|part| encryptor.write_all(part).unwrap());
@@ -290,11 +297,11 @@ mod tests {
         let [keyring, other] = [1, 2].map(|byte| Keyring::local(Kek::from_bytes(&[byte; 32])));
         let mut random = fastrand::Rng::with_seed(56);
         let lengths = [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, 2 * CHUNK_BYTES + 1];
-        let forms = [(10, 1, TAG_BYTES), (11, 2, NONCE_BYTES + TAG_BYTES)];
+        let forms = [(1, TAG_BYTES), (2, NONCE_BYTES + TAG_BYTES)];
         let cases = forms.into_iter().flat_map(|form| lengths.map(|length| (form, length)));
-        for ((version, form, overhead), length) in cases {
+        for ((form, overhead), length) in cases {
             let content = vec![b'x'; length];
-            let stream = encrypted(version, &keyring, &content).await;
+            let stream = encrypted(form, &keyring, &content).await;
             assert_eq!(stream[MAGIC.len()], form);
             assert!(!stream.windows(8).any(|window| window == b"xxxxxxxx"));
             assert!(decrypted(&keyring, &stream).await == Some(content));

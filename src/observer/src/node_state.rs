@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use peat_gateway_control::enrollment::{Enrollment, GatewayCertificates};
 use peat_gateway_control::formations::Formations;
-use peat_gateway_control::formations::port_range::PortRange;
 use peat_gateway_control::rejections::RejectionLog;
 use tokio::sync::watch;
 
@@ -24,7 +23,6 @@ pub(crate) struct NodeState {
     pub enrollment: Arc<Enrollment>,
     pub formations: Arc<Formations>,
     pub gateway_certificates: Arc<GatewayCertificates>,
-    pub port_range: PortRange,
     pub rejections: RejectionLog,
     /// Follows [`Journal::settings_counter`](crate::journal::Journal::settings_counter). The cluster's own channel would
     /// wake every formation for each change of a document.

@@ -39,7 +39,6 @@ impl From<Observer> for NodeState {
             enrollment: Arc::new(service.enrollment.clone()),
             formations: Arc::new(service.formations.clone()),
             gateway_certificates: Arc::new(service.gateway_certificates.clone()),
-            port_range: service.port_range.clone(),
             rejections: service.rejections.clone(),
             settings: Default::default(),
         }

@@ -35,7 +35,6 @@ fn tombstones_have_a_reason_only_in_newer_sinks_or_on_request() {
             cli::run(&line.split_whitespace().collect::<Vec<_>>())
         };
         let opt_in = "sink update state --org acme --deletion-reasons";
-        assert!(run(opt_in).failed(4).contains("cluster upgrade"));
         run("cluster upgrade").json();
         run("sink create --org acme --file newer").json();
         assert_eq!(run("formation delete field --org acme --yes").code, 0);

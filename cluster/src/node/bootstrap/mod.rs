@@ -15,11 +15,13 @@ pub(super) mod initial_members;
 use std::time::Duration;
 
 use peat_gateway_state::outcome::{RejectionKind, code as state_code};
+use peat_gateway_state::version_gates::FLOOR_VERSION;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::core::Core;
 use super::departure::Exit;
+use super::floor::REMEDY;
 use super::handshake::HandshakeClient;
 use super::membership::message::result_from_wire;
 use super::membership::request::ChangeResult;
@@ -190,6 +192,12 @@ impl Bootstrapper<'_> {
                 {
                     self.exit.leave(self.core).await;
                     return Ok(rejection.detail);
+                }
+                Ok(ChangeResult::Rejected(rejection))
+                    if rejection.code == code::UNSUPPORTED_VERSION =>
+                {
+                    let detail = rejection.detail;
+                    format!("{detail}. If the cluster's version is below {FLOOR_VERSION}, {REMEDY}")
                 }
                 Ok(ChangeResult::Rejected(rejection)) => rejection.detail,
                 Ok(ChangeResult::Nothing(why) | ChangeResult::Unknown(why)) => {

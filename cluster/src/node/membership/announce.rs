@@ -121,7 +121,7 @@ impl Announcer<'_> {
         let may_stop = self.core.leader() == Some(from) || self.core.leader_age().is_none();
         match rejection.code.as_str() {
             state_code::NODE_REMOVED => self.exit.leave(self.core).await,
-            code::DUPLICATE_NODE if may_stop => self.exit.handle_duplicate(rejection.detail),
+            code::DUPLICATE_NODE if may_stop => self.exit.fail(rejection.detail),
             _ => {
                 tracing::warn!(member = %from, reason = rejection.detail, "a member rejected this node");
                 return false;

@@ -42,18 +42,17 @@ impl Cluster for ClusterService {
     ) -> Result<Response<proto::IdentifyResponse>, Status> {
         let (metadata, _, request) = request.into_parts();
         let challenge = request.challenge.as_ref();
-        if !self.token.verify(Claim::Identify { challenge }, &metadata, &request.token_proof) {
+        if !self.token.verify(Claim::Identify { challenge }, &metadata) {
             return Err(wrong_token());
         }
         let identity = &self.parts.core.identity;
         let member = &self.parts.core.member;
-        let (metadata, token_proof) =
+        let metadata =
             self.token.prove(Claim::Identified { challenge, node_id: identity.node_id() });
         let mut response = Response::new(proto::IdentifyResponse {
             node_id: identity.node_id(),
             cluster_id: identity.cluster_id().map(|id| id.to_vec().into()).unwrap_or_default(),
             member: Some(member_to_stored(identity.node_id(), member)),
-            token_proof,
             versions: Some(versions_to_wire(status::own_versions(&self.parts.core))),
             members: self
                 .parts
@@ -84,7 +83,7 @@ impl Cluster for ClusterService {
     ) -> Result<Response<proto::AdoptResponse>, Status> {
         let (metadata, _, request) = request.into_parts();
         let claim = Claim::Adopt { cluster_id: &request.cluster_id, node_id: request.node_id };
-        if !self.token.verify(claim, &metadata, &request.token_proof) {
+        if !self.token.verify(claim, &metadata) {
             return Err(wrong_token());
         }
         let identity = self.parts.core.identity.clone();
@@ -190,7 +189,7 @@ impl Cluster for ClusterService {
             node_id: joining.node_id,
             peer_address: &joining.member.peer_address,
         };
-        if !self.token.verify(claim, &metadata, &request.token_proof) {
+        if !self.token.verify(claim, &metadata) {
             return Err(wrong_token());
         }
         let own = self.parts.core.cluster_id().map(|id| id.to_vec()).unwrap_or_default();

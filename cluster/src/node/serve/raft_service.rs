@@ -21,7 +21,7 @@ use crate::store::{Machine, Store};
 use crate::transport::admission;
 use crate::transport::peer_acks::PeerAcks;
 use crate::wire::rpc;
-use crate::wire::stored::{InvalidMessage, vote_to_stored};
+use crate::wire::stored::InvalidMessage;
 
 /// Passes calls to openraft. The interceptor has already admitted the caller.
 pub(crate) struct RaftService {
@@ -119,15 +119,6 @@ impl Raft for RaftService {
             .map_err(invalid)?;
         let response = self.raft.pre_vote(vote).await.map_err(raft_stopped)?;
         Ok(Response::new(rpc::vote_response_to_wire(&response)))
-    }
-
-    async fn install_snapshot(
-        &self,
-        request: Request<Streaming<proto::SnapshotChunk>>,
-    ) -> Result<Response<proto::SnapshotResponse>, Status> {
-        self.disk.confirmed().await?;
-        let vote = self.snapshots.receive_file(request.into_inner()).await?;
-        Ok(Response::new(proto::SnapshotResponse { vote: Some(vote_to_stored(&vote)) }))
     }
 
     async fn transfer_leader(

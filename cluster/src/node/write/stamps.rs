@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use peat_gateway_state::command::{ChangeClock, ClockJump, Extension};
 use peat_gateway_state::query::clock_jump;
-use peat_gateway_state::version_gates::CLOCK_JUMPS_FROM;
+use peat_gateway_state::version_gates::FLOOR_VERSION;
 use peat_gateway_state::{Actor, Envelope, ReadError, codec, query};
 
 use crate::node::core::clocks::Clocks;
@@ -62,8 +62,9 @@ impl Stamps {
     fn unrecorded_jump(&self, time_ms: u64) -> Result<Option<ClockJump>, ReadError> {
         let view = self.store.view();
         let Some(jump) = self.jumps.jump(&view, time_ms)? else { return Ok(None) };
+        // Stamps are also needed for the entries that migrate older data.
         let can_record =
-            query::settings(&view)?.is_some_and(|settings| settings.version >= CLOCK_JUMPS_FROM);
+            query::settings(&view)?.is_some_and(|settings| settings.version >= FLOOR_VERSION);
         Ok((can_record && clock_jump(&view)?.is_none()).then_some(jump))
     }
 }

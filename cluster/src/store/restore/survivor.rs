@@ -194,9 +194,10 @@ impl Survivor {
         Ok(hash.digest())
     }
 
-    /// Returns whether the kept entries include the cluster's settings, which precede all other data.
-    pub(crate) fn has_settings(&self, keep: Keep) -> bool {
-        self.apply(keep).is_ok_and(|state| matches!(query::settings(&state), Ok(Some(_))))
+    /// Returns the cluster version with the kept entries applied; `None` if they lack the cluster's settings, which precede
+    /// all other data.
+    pub(crate) fn cluster_version(&self, keep: Keep) -> Option<u16> {
+        Some(query::settings(&self.apply(keep).ok()?).ok()??.version)
     }
 
     /// Passes all rows of the state to `add` in storage order, with the kept entries applied.

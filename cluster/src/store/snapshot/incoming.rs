@@ -1,13 +1,12 @@
 //! A snapshot that is being received. Its rows go straight into SST files of the next generation, so it takes no more
 //! space than the state that it becomes.
 
-use std::io::Read;
 use std::sync::Arc;
 
 use peat_gateway_proto::stored as proto;
 
 use super::data::SnapshotData;
-use super::format::{RowCheck, SnapshotReader, check_format, corrupt, put_row, space_of, take_row};
+use super::format::{RowCheck, check_format, corrupt, put_row, space_of, take_row};
 use super::header::position_of;
 use super::loaded::{LoadedSnapshot, create_columns, drop_generation, ingest_rows};
 use crate::blocking::blocking;
@@ -47,16 +46,14 @@ impl Store {
         IncomingSnapshot::begin(&self.core, &self.snapshots, header, reserve_bytes).await
     }
 
-    /// Receives a whole snapshot in the format of a file, which `from` may block for.
-    ///
-    /// # Errors
-    /// Same as [`Store::receive_snapshot`] and [`IncomingSnapshot::finish`].
+    /// Receives a whole snapshot in the format of a file.
+    #[cfg(test)]
     pub(crate) async fn receive_snapshot_file(
         &self,
-        from: impl Read + Send + 'static,
+        from: impl std::io::Read + Send + 'static,
         reserve_bytes: u64,
     ) -> Result<SnapshotData, StoreError> {
-        let reader = off_thread(move || SnapshotReader::read(from)).await?;
+        let reader = off_thread(move || super::SnapshotReader::read(from)).await?;
         let mut incoming = self.receive_snapshot(reader.header(), reserve_bytes).await?;
         off_thread(move || {
             reader.each_row(|_, _, key, value| incoming.add(key, value))?;

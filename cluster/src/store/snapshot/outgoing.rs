@@ -1,6 +1,5 @@
 //! A snapshot that is being sent to another node. It is read from a view part by part, and never written to this disk.
 
-use std::io::Write;
 use std::sync::Arc;
 
 use peat_gateway_proto::stored as proto;
@@ -8,7 +7,6 @@ use peat_gateway_state::Family;
 
 use super::format::{put_row, space_of};
 use super::header::header_of;
-use super::stream::stream;
 use crate::store::core::Core;
 use crate::store::error::StoreError;
 use crate::store::snapshot_work::SnapshotWork;
@@ -84,8 +82,9 @@ impl OutgoingSnapshot {
         Ok(SnapshotRows { encoded, is_last: true })
     }
 
-    /// Writes the whole snapshot in the format of a file, for a build that can't receive parts. Blocks.
-    pub(crate) fn write(&self, to: &mut dyn Write) -> Result<(), StoreError> {
-        stream(&self.core, &self.view, to)
+    /// Writes the whole snapshot in the format of a file.
+    #[cfg(test)]
+    pub(crate) fn write(&self, to: &mut dyn std::io::Write) -> Result<(), StoreError> {
+        super::stream::stream(&self.core, &self.view, to)
     }
 }

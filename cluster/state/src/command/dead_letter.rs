@@ -48,13 +48,6 @@ impl DeadLetterReport {
     pub(super) fn has_response_headers(&self) -> bool {
         self.dead_lettered.iter().chain(&self.refused).any(|event| event.answer_headers.is_some())
     }
-
-    /// Makes the report compatible with a cluster below version 7.
-    pub fn drop_response_headers(&mut self) {
-        for event in self.dead_lettered.iter_mut().chain(&mut self.refused) {
-            event.answer_headers = None;
-        }
-    }
 }
 
 /// An event that a destination rejected, or that is blocked by a rejected event.

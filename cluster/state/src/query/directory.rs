@@ -5,8 +5,8 @@ use crate::codec::take_text;
 use crate::ids::ScopedId;
 use crate::keys;
 use crate::record::{
-    Account, Directory, DirectoryEntry, DirectoryIndex, DirectoryTrust, EntryKind, Person,
-    Provisioning, SealedSecret,
+    Account, DIRECTORY_TRUST_MS_DEFAULT, Directory, DirectoryEntry, DirectoryIndex, DirectoryTrust,
+    EntryKind, Person, Provisioning, SealedSecret,
 };
 use crate::space::{ReadError, Reader, Space};
 
@@ -116,10 +116,50 @@ pub fn indexed_entries(
 /// match decides: `externalId` and subject, then `userName` and name or subject, then email address and name. A
 /// deleted user blocks the person unless the person has been provisioned again.
 pub fn provisioning(reader: &dyn Reader, person: &Person) -> Result<Provisioning, ReadError> {
-    let Person { provider, subject, name, .. } = person;
+    let provider = &person.provider;
     if scoped::<Directory>(reader, provider)?.is_none() {
         return Ok(Provisioning::Unmanaged);
     }
+    let matches = matching_users(reader, person)?;
+    match directory_trust(reader, provider)? {
+        Some(_) => choose(reader, provider, matches),
+        None => choose_in_version_8(matches),
+    }
+}
+
+/// Returns the people whom their directory denies at `now` (Unix ms), but admitted before the cluster reached version 9.
+/// They are listed for [`DIRECTORY_TRUST_MS_DEFAULT`] after that.
+pub fn denied_by_migration(reader: &dyn Reader, now: u64) -> Result<Vec<Person>, ReadError> {
+    let mut denied = Vec::new();
+    let migrated_at = super::bound_ids_from(reader)?;
+    if migrated_at == 0 || now >= migrated_at.saturating_add(DIRECTORY_TRUST_MS_DEFAULT) {
+        return Ok(denied);
+    }
+    for Directory { provider, users, deleted_users, .. } in super::all_scoped(reader)? {
+        let exempt = directory_trust(reader, &provider)?.unwrap_or_default().exempt;
+        for Account { person, confirmed_at, offboarded_at, .. } in accounts(reader, &provider)? {
+            let is_denied = match provisioning(reader, &person)? {
+                Provisioning::Active(_) => false,
+                Provisioning::Blocked(_) => true,
+                Provisioning::Unmanaged => {
+                    users + deleted_users > 0 && !exempt.contains(&person.subject)
+                }
+            };
+            let before = choose_in_version_8(matching_users(reader, &person)?)?;
+            let was_admitted = !matches!(before, Provisioning::Blocked(_));
+            if is_denied && was_admitted && confirmed_at > offboarded_at {
+                denied.push(person);
+            }
+        }
+    }
+    Ok(denied)
+}
+
+/// Returns the users that match a person in each way, the most specific first.
+fn matching_users<'a>(
+    reader: &'a dyn Reader,
+    Person { provider, subject, name, .. }: &'a Person,
+) -> Result<impl Iterator<Item = Result<Vec<DirectoryEntry>, ReadError>> + 'a, ReadError> {
     let linked = match account(reader, provider, subject)?.and_then(|account| account.scim_user) {
         Some(id) => directory_entry(reader, provider, EntryKind::User, &id)?,
         None => None,
@@ -130,12 +170,9 @@ pub fn provisioning(reader: &dyn Reader, person: &Person) -> Result<Provisioning
         (DirectoryIndex::Name(EntryKind::User), subject),
         (DirectoryIndex::Alias, name),
     ];
-    let by_index = lookups.iter().map(|(by, value)| indexed_entries(reader, provider, *by, value));
-    let matches = std::iter::once(Ok(Vec::from_iter(linked))).chain(by_index);
-    match directory_trust(reader, provider)? {
-        Some(_) => choose(reader, provider, matches),
-        None => choose_in_version_8(matches),
-    }
+    let by_index =
+        lookups.into_iter().map(move |(by, value)| indexed_entries(reader, provider, by, value));
+    Ok(std::iter::once(Ok(Vec::from_iter(linked))).chain(by_index))
 }
 
 /// Chooses among the matching users, the most specific first.

@@ -50,7 +50,9 @@ pub fn active_formations(reader: &dyn Reader) -> Result<Vec<Formation>, ReadErro
 ///
 /// At version 4, one active formation has the configured port, which becomes the port of the first slot. The state
 /// doesn't record which one, so this is the oldest that has had a device, or else the oldest.
-pub fn formations_in_slot_order(reader: &dyn Reader) -> Result<Vec<(OrgId, AppId)>, ReadError> {
+pub(crate) fn formations_in_slot_order(
+    reader: &dyn Reader,
+) -> Result<Vec<(OrgId, AppId)>, ReadError> {
     let mut ranked = Vec::new();
     for one in records::<Formation>(reader, Space::Formation, &keys::full_range(), usize::MAX)? {
         let range = keys::peer_range(&one.org_id, &one.app_id);

@@ -63,8 +63,8 @@ pub use coverage::{coverage, deleted_formations, deleted_sinks, discarded_event}
 pub use dead_letter::{dead_letter, dead_letter_event, dead_letters};
 pub use device_keys::{all_former_keys, current_key, device_keys, former_keys};
 pub use directory::{
-    account, accounts, directory_entry, directory_trust, governs_group, indexed_entries,
-    indexed_ids, provisioning, scan_directory, session_secret,
+    account, accounts, denied_by_migration, directory_entry, directory_trust, governs_group,
+    indexed_entries, indexed_ids, provisioning, scan_directory, session_secret,
 };
 pub use document::{
     DocumentContent, arrival, change_hashes, device_name, document, documents,
@@ -81,9 +81,10 @@ pub use evidence::{
     marked_entry,
 };
 pub use expiry::next_expiry;
+pub(crate) use formation::formations_in_slot_order;
 pub use formation::{
-    active_formations, formation, formations, formations_in_slot_order, genesis, link_report,
-    link_settings, mesh_id_owner, peer, peers, shared_port_key,
+    active_formations, formation, formations, genesis, link_report, link_settings, mesh_id_owner,
+    peer, peers, shared_port_key,
 };
 pub use formation_settings::formation_settings;
 pub use generated_keys::{GeneratedKey, KeyKind, keys_before_fips, visible_keys};

@@ -175,7 +175,8 @@ fn dead_letter_keeps_bounded_headers_of_its_last_response_since_version_7() {
         settle(&mut cluster, report.clone());
         assert_eq!(letters(&cluster)[0].answer_headers, Some(kept));
         assert_eq!(make::settle(cluster.fence(), report.clone()).minimum_version(), IDENTITY_FROM);
-        report.drop_response_headers();
+        let events = report.dead_lettered.iter_mut().chain(&mut report.refused);
+        events.for_each(|event| event.answer_headers = None);
         assert_eq!(make::settle(cluster.fence(), report).minimum_version(), DELIVERY_FROM);
     }
 }

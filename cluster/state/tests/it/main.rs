@@ -30,6 +30,7 @@ mod journal;
 mod keys;
 mod links;
 mod membership;
+mod migration;
 mod overlay;
 mod queries;
 mod rejections;

@@ -5,7 +5,6 @@ use std::time::Duration;
 use crate::service::expiry_time;
 use peat_gateway_state::command::ChangeLifecycle;
 use peat_gateway_state::query;
-use peat_gateway_state::version_gates::LIFECYCLE_FROM;
 
 use super::standing::{REVALIDATION_PENDING, revalidation_pending};
 use super::{Authenticator, Caller, Credential, SignedIn};
@@ -63,7 +62,7 @@ impl Authenticator {
             );
             return Err(Error::new(Kind::Forbidden, "reauthentication_required", detail));
         }
-        if basis.is_none() && self.store.cluster_version() >= LIFECYCLE_FROM {
+        if basis.is_none() {
             propose(ChangeLifecycle::Confirm { person: person.clone(), at }).await?;
         }
         Ok(call.clone())

@@ -35,7 +35,6 @@ impl Membership {
         let Some(directory) = query::scoped::<Directory>(state, &person.provider)? else {
             return Ok(Self::Claimed);
         };
-        // Before cluster version 9 there is none, so nobody can be exempted, and nobody is unmatched.
         let trust = query::directory_trust(state, &person.provider)?;
         Ok(match query::provisioning(state, person)? {
             Provisioning::Blocked(_) => Self::Removed,

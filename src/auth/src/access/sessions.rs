@@ -13,7 +13,6 @@ use peat_gateway_state::record::{
     Account, ApiToken, EnrollmentToken, GrantError, Grantee, Holder, Identity, Offboarded, Person,
     PersonId, SESSION_IDLE_MS, SUBJECT_PREFIX, Session, TimedHash, is_plain_name,
 };
-use peat_gateway_state::version_gates::LIFECYCLE_FROM;
 use peat_gateway_state::{Actor, Envelope, Outcome, Reader, Space, keys, query};
 use zeroize::Zeroizing;
 
@@ -165,9 +164,6 @@ impl Sessions {
             ScopedId::parse(session).ok().filter(|id| sessions.iter().any(|own| own.id == *id));
         let command = match own {
             Some(id) => ChangeAccess::EndSession(id).into(),
-            None if self.store.cluster_version() < LIFECYCLE_FROM => {
-                ChangeAccess::EndSession(authorize_change::<Session>(call, session)?).into()
-            }
             None => ChangeLifecycle::Suspend(authorize_change::<Session>(call, session)?).into(),
         };
         Ok(self.store.propose(call, command).await?.map(drop))

@@ -9,7 +9,6 @@ use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind};
 use peat_gateway_state::command::{ChangeAccess, ChangeLifecycle};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Person, Role, RoleBinding};
-use peat_gateway_state::version_gates::LIFECYCLE_FROM;
 use peat_gateway_state::{Actor, Envelope, query};
 
 use super::{Authenticator, Caller, Credential, SignedIn};
@@ -82,7 +81,7 @@ impl Authenticator {
         if known.len() >= KNOWN_PEOPLE_MAX {
             known.clear();
         }
-        if self.store.cluster_version() < LIFECYCLE_FROM || !known.insert(id.clone()) {
+        if !known.insert(id.clone()) {
             return;
         }
         let person = person.clone();

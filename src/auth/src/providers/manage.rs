@@ -231,7 +231,6 @@ impl Providers {
         definition: &Definition,
         secret: Option<&Secret>,
     ) -> Result<PutProvider, Error> {
-        super::version::check(self.store.cluster_version(), &definition.protocol)?;
         let secret = secret.map(Secret::expose);
         #[cfg(feature = "saml-protocol")]
         let keys = Box::pin(self.changed_saml_keys(before, definition)).await?;

@@ -31,7 +31,6 @@ mod session_secret;
 mod sign_in;
 mod ticket;
 mod verifier;
-mod version;
 
 use std::sync::Arc;
 

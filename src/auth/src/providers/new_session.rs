@@ -5,7 +5,6 @@ use peat_gateway_state::Envelope;
 use peat_gateway_state::command::ChangeLifecycle;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{SESSION_LIFE_MS, SessionBasis, TimedHash};
-use peat_gateway_state::version_gates::LIFECYCLE_FROM;
 
 use super::cache::CachedProvider;
 use super::session_secret::SessionSecret;
@@ -46,33 +45,30 @@ impl SignIn {
         let name = person.name.clone();
         let (call, token, mut command) =
             self.sessions.prepare(call, person, proof, provider_session).await?;
-        let mut expires_at = now + SESSION_LIFE_MS;
-        if self.store.cluster_version() >= LIFECYCLE_FROM {
-            if !secret.is_empty() {
-                // People must be able to sign in while the key provider is down, if only to repair it.
-                match self.providers.encrypt_session_secret(&command.id, 1, &secret).await {
-                    Ok(encrypted) => command.secret = Some(encrypted),
-                    Err(error) => {
-                        tracing::warn!(%error, "failed to encrypt a session's secret; the session can't be revalidated")
-                    }
+        if !secret.is_empty() {
+            // People must be able to sign in while the key provider is down, if only to repair it.
+            match self.providers.encrypt_session_secret(&command.id, 1, &secret).await {
+                Ok(encrypted) => command.secret = Some(encrypted),
+                Err(error) => {
+                    tracing::warn!(%error, "failed to encrypt a session's secret; the session can't be revalidated")
                 }
             }
-            let can_revalidate = secret.can_revalidate() && command.secret.is_some();
-            let unverified_end = (!can_revalidate && !membership.is_current()).then(|| {
-                now.saturating_add(self.providers.settings.revalidation.session_unverified_ms)
-            });
-            let ends_at = provider_end.into_iter().chain(unverified_end).min();
-            expires_at = expires_at.min(ends_at.unwrap_or(u64::MAX));
-            let record = &provider.described.record;
-            command.basis = Some(SessionBasis {
-                validated_at: now,
-                provider_revision: record.stamp.revision,
-                trust: trust_hash(record)?,
-                can_revalidate,
-                is_requested: false,
-                ends_at,
-            });
         }
+        let can_revalidate = secret.can_revalidate() && command.secret.is_some();
+        let unverified_end = (!can_revalidate && !membership.is_current()).then(|| {
+            now.saturating_add(self.providers.settings.revalidation.session_unverified_ms)
+        });
+        let ends_at = provider_end.into_iter().chain(unverified_end).min();
+        let expires_at = (now + SESSION_LIFE_MS).min(ends_at.unwrap_or(u64::MAX));
+        let record = &provider.described.record;
+        command.basis = Some(SessionBasis {
+            validated_at: now,
+            provider_revision: record.stamp.revision,
+            trust: trust_hash(record)?,
+            can_revalidate,
+            is_requested: false,
+            ends_at,
+        });
         match self.sessions.open(&call, command).await {
             Err(error) if error.code == code::PROOF_USED => {
                 Err(Error { kind: Kind::Unauthenticated, ..error })

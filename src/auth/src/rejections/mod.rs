@@ -15,7 +15,6 @@ use peat_gateway_state::audit_text::{AuditTarget, DeviceTarget};
 use peat_gateway_state::command::{REJECTIONS_PER_COMMAND_MAX, RecordRejections, RejectionRecord};
 use peat_gateway_state::ids::{AppId, OrgId, ScopedId};
 use peat_gateway_state::record::AuditDetail;
-use peat_gateway_state::version_gates::ORIGIN_FROM;
 use peat_gateway_state::{Command, query};
 use tokio_util::sync::CancellationToken;
 
@@ -188,11 +187,6 @@ impl RejectionLog {
         Some(org)
     }
 
-    /// Whether the cluster version supports details in rejection records.
-    pub fn stores_details(&self) -> bool {
-        self.store.cluster_version() >= ORIGIN_FROM
-    }
-
     fn organizations(&self) -> MutexGuard<'_, OrganizationCounts> {
         self.organizations.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -292,9 +286,6 @@ impl RejectionLog {
             records.push(key.record(None, counter));
         }
         records.extend(organizations.take(Instant::now(), |org, at| created_at(org) == Some(at)));
-        if !self.stores_details() {
-            records.iter_mut().for_each(|record| record.details = None);
-        }
         records
     }
 }

@@ -9,7 +9,6 @@ use peat_gateway_state::command::{Guard, Idempotency, Origin};
 use peat_gateway_state::ids::{Hash32, NodeId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::{DELETION_IN_PROGRESS, is_being_deleted};
-use peat_gateway_state::version_gates::{IDENTITY_FROM, ORIGIN_FROM};
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader, query};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -103,10 +102,10 @@ impl Store {
         })
     }
 
-    /// Wraps a client command, with its origin if the cluster version supports that.
+    /// Wraps a client command, with its origin.
     pub fn envelope(&self, call: &Call, command: Command, origin: Option<Origin>) -> Envelope {
         let envelope = Envelope::new(call.actor(), command);
-        match origin.filter(|_| self.cluster_version() >= ORIGIN_FROM) {
+        match origin {
             Some(origin) => envelope.with_origin(origin),
             None => envelope,
         }
@@ -121,13 +120,6 @@ impl Store {
     ) -> Result<Reply<Outcome>, Error> {
         let envelope =
             self.envelope(call, command, origin).with_idempotency(call.idempotency.clone());
-        if let Some(reason) = &call.reason
-            && self.cluster.cluster_version() < IDENTITY_FROM
-        {
-            // Log entries can't carry a reason until the upgrade is finished. That must not block the write.
-            tracing::info!(request_id = call.request_id, reason, "write request includes a reason");
-            return self.propose_envelope(&envelope).await;
-        }
         self.propose_envelope(&envelope.with_reason(call.reason.clone())).await
     }
 

@@ -84,8 +84,7 @@ pub(super) fn save(
     };
     // If the state hasn't changed, a failed upload must not replace the good one.
     if !(snapshots.iter().any(|one| one.name == name) && verify().is_ok()) {
-        let generating =
-            Box::pin(Header::generate(settings.version, keyring, settings.seal_domain));
+        let generating = Box::pin(Header::generate(keyring, settings.seal_domain));
         let (header, key) = block_on(&Handle::current(), generating)?.map_err(io::Error::other)?;
         client.upload(&name, |to| {
             let mut encryptor = Encryptor::new(to, &header, key)?;

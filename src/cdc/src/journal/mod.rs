@@ -21,7 +21,6 @@ use peat_gateway_state::query::{self, JournaledEvent, clock_gaps, cursor_lag};
 use peat_gateway_state::record::{
     Coverage, Cursor, DeadLetter, Decoding, JournalEvent, Relocation, Sink, SinkHistory, Uptime,
 };
-use peat_gateway_state::version_gates::REPAIR_FROM;
 use peat_gateway_state::{ReadError, Reader, Rejection};
 use thiserror::Error;
 use tokio::sync::watch;
@@ -189,15 +188,6 @@ pub(crate) trait Journal: Send + Sync + 'static {
     /// Whether the clock has jumped, so that the age of a failure can't be trusted.
     fn has_clock_jumped(&self) -> bool;
 
-    /// Whether failed events can be dead-lettered. This is `false` until an upgrade from a release without
-    /// dead letters is finished.
-    fn supports_dead_letters(&self) -> Result<bool, ReadError>;
-
-    /// Whether sinks can have checkpoints and warnings, and be repaired.
-    fn supports_repairs(&self) -> bool {
-        self.version() >= REPAIR_FROM
-    }
-
     /// Returns the cluster version.
     fn version(&self) -> u16;
 
@@ -282,7 +272,7 @@ pub(crate) trait Journal: Send + Sync + 'static {
         Ok(sink.created_at < query::bound_ids_from(self.view().as_ref())?)
     }
 
-    /// Returns the record of what a sink lacks; `None` before cluster version 9.
+    /// Returns the record of what a sink lacks; `None` in a journal that has no replicated state.
     fn coverage(&self, sink: &Sink) -> Result<Option<Coverage>, ReadError>;
 
     /// Updates that record, unless the sink has changed since.

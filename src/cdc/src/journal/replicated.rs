@@ -16,7 +16,6 @@ use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
     Coverage, Cursor, DeadLetter, JournalEvent, JournalRow, Relocation, Sink, SinkHistory,
 };
-use peat_gateway_state::version_gates::{COVERAGE_FROM, DELIVERY_FROM, IDENTITY_FROM};
 use peat_gateway_state::{Command, Outcome, ReadError, Reader, RejectionKind, codec, keys};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -218,11 +217,6 @@ impl Journal for ReplicatedJournal {
         self.work.handle.clock_lead_ms() > 0
     }
 
-    fn supports_dead_letters(&self) -> Result<bool, ReadError> {
-        let settings = query::settings(&self.work.handle.local_view())?;
-        Ok(settings.is_some_and(|settings| settings.version >= DELIVERY_FROM))
-    }
-
     fn join_group_commit(&self) -> Instant {
         self.work.handle.join_group_commit()
     }
@@ -258,9 +252,6 @@ impl Journal for ReplicatedJournal {
         mut report: DeadLetterReport,
         unjournaled: UnjournaledEvents,
     ) -> Result<(), WorkError> {
-        if self.work.handle.cluster_version() < IDENTITY_FROM {
-            report.drop_response_headers();
-        }
         for entry in &mut report.dead_lettered {
             let Some(event) = unjournaled.get(&entry.sequence) else { continue };
             entry.staged = match self.stage(&sink.org_id, entry.sequence, event).await {
@@ -281,9 +272,6 @@ impl Journal for ReplicatedJournal {
     }
 
     async fn report(&self, sink: &Sink, update: SinkUpdate) -> Result<(), WorkError> {
-        if !matches!(self.supports_dead_letters(), Ok(true)) {
-            return Err(WorkError::Retryable("the cluster upgrade is not finished".to_owned()));
-        }
         let org_id = sink.org_id.clone();
         let sink_id = sink.sink_id.clone();
         let command =
@@ -292,8 +280,7 @@ impl Journal for ReplicatedJournal {
     }
 
     fn coverage(&self, sink: &Sink) -> Result<Option<Coverage>, ReadError> {
-        let is_recorded = self.work.handle.cluster_version() >= COVERAGE_FROM;
-        is_recorded.then(|| query::coverage(&self.work.handle.local_view(), sink)).transpose()
+        query::coverage(&self.work.handle.local_view(), sink).map(Some)
     }
 
     async fn report_coverage(&self, sink: &Sink, update: CoverageUpdate) -> Result<(), WorkError> {

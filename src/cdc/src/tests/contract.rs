@@ -170,7 +170,6 @@ async fn acknowledged_ranges_are_not_redelivered<T: Target>(target: &T) {
 
 async fn rejected_documents_are_dead_lettered_and_arrive_after_a_redrive<T: Target>(target: &T) {
     let journal = MemoryJournal::new();
-    journal.state.lock().unwrap().supports_dead_letters = true;
     let sink = journal.put_sink(SinkKind::File { name: "unused".into() }, true, 1);
     let documents: Vec<String> = (0..60).map(|n| format!("units:{}", n % 5)).collect();
     journal.append(&documents);

@@ -19,7 +19,6 @@ use crate::worker::failures::DEFAULT_ATTEMPTS_MAX;
 
 pub(super) fn journal() -> (Arc<MemoryJournal>, Sink) {
     let journal = MemoryJournal::new();
-    journal.state.lock().unwrap().supports_dead_letters = true;
     let sink = journal.put_sink(SinkKind::File { name: "unused".into() }, true, 1);
     (Arc::new(journal), sink)
 }

@@ -9,13 +9,11 @@ use peat_gateway_api_types::SinkOptions;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{CoverageUpdate, SinkUpdate};
 use peat_gateway_state::record::PendingRepair;
-use peat_gateway_state::version_gates::{COVERAGE_FROM, DELIVERY_PERIODS_FROM};
 use tokio::time::Instant;
 
 use super::Worker;
 use crate::journal::{Journal, WorkError};
 use crate::sinks::{Failure, Loss};
-use crate::withheld;
 
 /// Repairs within this period count as repeated.
 const REPEAT_PERIOD_MS: u64 = 3_600_000;
@@ -85,12 +83,9 @@ impl<J: Journal> Worker<J> {
         self.checks.next_at = Some(Instant::now() + delay);
     }
 
-    /// Reports the destination's warnings. Until the coverage can store withheld content, they include that.
+    /// Reports the destination's warnings.
     pub(super) fn report_warnings(&self) {
-        let Some(mut warnings) = self.checks.warnings.clone() else { return };
-        if self.journal.version() < DELIVERY_PERIODS_FROM {
-            warnings.extend(withheld::warnings(&self.source.renderer.decoder.withheld()));
-        }
+        let Some(warnings) = self.checks.warnings.clone() else { return };
         self.attempt_log.set_warnings(warnings);
     }
 
@@ -110,9 +105,7 @@ impl<J: Journal> Worker<J> {
         };
         let org = &self.sink.org_id;
         let sink = &self.sink.sink_id;
-        if SinkOptions::of(&self.sink.sink_type).confirm_repairs
-            || (needs_decision && self.journal.version() >= COVERAGE_FROM)
-        {
+        if SinkOptions::of(&self.sink.sink_type).confirm_repairs || needs_decision {
             return self
                 .await_confirmation(PendingRepair::new(
                     self.sink.revision,

@@ -271,10 +271,7 @@ impl<J: Journal> Worker<J> {
             self.blocked_event_bytes = Some(delivery.body.len());
             return false;
         }
-        self.journal.supports_dead_letters().unwrap_or_else(|error| {
-            tracing::error!(%error, "failed to read the cluster version");
-            false
-        })
+        true
     }
 
     /// Dead-letters a failed event and, in strict order, the queued events of the same document.

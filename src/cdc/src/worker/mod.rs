@@ -160,8 +160,6 @@ struct Worker<J> {
     failed_attempts: u64,
     /// The sink's total of events that the destination has accepted.
     delivered: u64,
-    /// Whether the cluster stores checkpoints and `delivered`.
-    supports_repairs: bool,
     submitted_checkpoint: Option<String>,
     attempts: FuturesUnordered<BoxFuture<'static, Attempt>>,
     parked: FuturesUnordered<BoxFuture<'static, usize>>,
@@ -190,7 +188,6 @@ impl<J: Journal> Worker<J> {
             checks: Checks::default(),
             failed_attempts: 0,
             delivered: context.cursor.delivered.unwrap_or(0),
-            supports_repairs: context.journal.supports_repairs(),
             submitted_checkpoint: context.cursor.checkpoint,
             journal: context.journal,
             sink: context.sink,

@@ -36,12 +36,12 @@ impl<J: Journal> Worker<J> {
             ahead,
             round: self.round,
             checkpoint: self.submitted_checkpoint.clone(),
-            delivered: self.supports_repairs.then_some(self.delivered),
+            delivered: Some(self.delivered),
         });
     }
 
     pub(super) fn checkpoint(&self) -> Option<String> {
-        self.destination.checkpoint().filter(|_| self.supports_repairs)
+        self.destination.checkpoint()
     }
 
     pub(super) fn cursor(&self) -> Cursor {
@@ -51,7 +51,7 @@ impl<J: Journal> Worker<J> {
             ahead,
             round: self.round,
             checkpoint: self.checkpoint(),
-            delivered: self.supports_repairs.then_some(self.delivered),
+            delivered: Some(self.delivered),
             ..Cursor::default()
         }
     }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::fields::columns;
 use crate::input::invalid;
-use crate::kept_credentials::{GivenCredentials, explain_earlier_release};
+use crate::kept_credentials::GivenCredentials;
 use crate::output::Column;
 use crate::sink::destination::Destination;
 use crate::{Context, Exit, Failure};
@@ -169,9 +169,7 @@ async fn update(
         Some(org) => requests::update_audit_forwarding(org, patch),
         None => requests::update_cluster_audit_forwarding(patch),
     };
-    let keeps_credentials = patch.keep_credentials.is_some();
-    let response = context.client.send(request.if_match(Some(revision))).await;
-    response.map_err(|error| explain_earlier_release(error, keeps_credentials).into())
+    Ok(context.client.send(request.if_match(Some(revision))).await?)
 }
 
 fn set_request(org: Option<&str>, body: &ForwardingBody) -> Request<ForwardingAnswer> {

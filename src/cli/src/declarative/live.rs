@@ -172,7 +172,7 @@ impl Live {
                         continue;
                     }
                     let view = match client.send(requests::get_policies(org, &app_id)).await {
-                        // An earlier release has no such route.
+                        // The formation has just been deleted.
                         Err(error) if error.code() == Some("not_found") => continue,
                         response => self.decode(&response?)?,
                     };
@@ -251,7 +251,7 @@ impl Live {
             for owner in owners {
                 let (of, id) = owner.as_ref().map(|(of, id)| (of.as_str(), id.as_str())).unzip();
                 let response = match client.send(declaration.request(Method::GET, org, id)).await {
-                    // The gateway is an earlier release, or the owner has just been deleted.
+                    // The owner has just been deleted.
                     Err(error) if exit_of(&error) == Exit::NotFound => continue,
                     Err(error) if exit_of(&error) == Exit::Forbidden => {
                         let key = declaration.key;
@@ -277,13 +277,6 @@ impl Live {
         mut setting: Setting,
     ) -> Result<(), Failure> {
         setting.list_credentials(client, org).await?;
-        if setting.has_unlisted_credentials {
-            let name = setting.name();
-            let owner = org.unwrap_or("the platform");
-            self.hidden.push(format!(
-                "the gateway is an earlier release, which can't list the credentials of {name} of {owner}"
-            ));
-        }
         let revision = setting.revision;
         self.add(org.map(str::to_owned), Spec::Setting(Box::new(setting)), String::new(), revision);
         Ok(())

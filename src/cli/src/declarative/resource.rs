@@ -299,11 +299,6 @@ impl Resource {
         json!([server, address])
     }
 
-    /// Whether the gateway is an earlier release, which can't say which credentials the resource has.
-    pub(super) fn has_unlisted_credentials(&self) -> bool {
-        matches!(&self.spec, Spec::Setting(setting) if setting.has_unlisted_credentials)
-    }
-
     /// Returns the formations, sinks and providers that this resource refers to.
     pub(super) fn references(&self) -> Vec<Key> {
         let org = self.org.as_deref();

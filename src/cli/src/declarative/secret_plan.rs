@@ -44,9 +44,6 @@ impl<'s> SecretPlan<'s> {
 
     /// Plans an update. `resends` is whether the secrets that the file refers to are sent even if none is new.
     pub(super) fn of_update(from: &Resource, to: &'s Resource, resends: bool) -> Self {
-        if from.has_unlisted_credentials() {
-            return Self::for_earlier_release(from, to, resends);
-        }
         let stored = paths(from);
         let named = paths(to);
         let mut removed = to.removed_secrets();
@@ -75,19 +72,6 @@ impl<'s> SecretPlan<'s> {
             ))
         };
         Self { sent, kept, removed, conflict }
-    }
-
-    /// Plans an update on a gateway that can neither list nor merge the resource's credentials.
-    fn for_earlier_release(from: &Resource, to: &Resource, resends: bool) -> Self {
-        let sends = resends && !to.secrets().is_empty();
-        let moves = from.address() != to.address();
-        let may_lose_one = sends || moves || !to.removed_secrets().is_empty();
-        let conflict = may_lose_one.then(|| {
-            "the gateway is an earlier release, which would drop the credentials that the file omits; finish its \
-             upgrade, or make the change with `audit forward set` or `notifier set` and --credentials-file"
-                .to_owned()
-        });
-        Self { kept: paths(from), conflict, ..Self::default() }
     }
 
     /// Whether any secret is sent.

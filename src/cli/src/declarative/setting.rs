@@ -8,7 +8,6 @@ use serde_json::{Map, Value, json};
 
 use super::secret::{References, SecretRef, exported_credentials};
 use super::settings::{DECLARATIONS, Declaration, Owner, Secrets, Settings, Shape};
-use crate::{Exit, exit_of};
 
 /// The value of a setting.
 #[derive(Clone, Debug)]
@@ -23,8 +22,6 @@ pub(super) struct Setting {
     pub(super) credentials: References,
     /// The parsed `sink_type`, if the setting has one.
     pub(super) destination: Option<SinkType>,
-    /// Whether the gateway is an earlier release, which can't say which credentials are stored.
-    pub(super) has_unlisted_credentials: bool,
     /// The revision of a stored setting with credentials, so that one that is added concurrently isn't dropped.
     pub(super) revision: Option<u64>,
     /// What is wrong with the entry in the file.
@@ -70,7 +67,6 @@ impl Setting {
                 secret: secret_field.and_then(|name| SecretRef::deserialize(&given[name]).ok()),
                 credentials: References::deserialize(&given["credentials"]).unwrap_or_default(),
                 destination: SinkType::deserialize(&given["sink_type"]).ok(),
-                has_unlisted_credentials: false,
                 revision: None,
                 values,
                 problem,
@@ -116,7 +112,6 @@ impl Setting {
             }),
             credentials: References::new(),
             destination: SinkType::deserialize(&stored["sink_type"]).ok(),
-            has_unlisted_credentials: false,
             revision: stored["revision"].as_u64().filter(|_| declaration.secrets.has_credentials()),
             problem: None,
         };
@@ -133,17 +128,12 @@ impl Setting {
             return Ok(());
         }
         let of = self.of.as_deref();
-        match client.call(self.declaration.credential_names(org, of)).await {
-            Ok(names) => {
-                let key = self.declaration.key;
-                // The variables of `audit_forwarding` have AUDIT__FORWARDING where others have a noun and a name.
-                let unnamed = key.split_once('_').unwrap_or((key, key));
-                let (noun, name) = of.map_or(unnamed, |name| (key, name));
-                self.credentials = exported_credentials(org, noun, name, names.fields);
-            }
-            Err(error) if exit_of(&error) == Exit::NotFound => self.has_unlisted_credentials = true,
-            Err(error) => return Err(error),
-        }
+        let names = client.call(self.declaration.credential_names(org, of)).await?;
+        let key = self.declaration.key;
+        // The variables of `audit_forwarding` have AUDIT__FORWARDING where others have a noun and a name.
+        let unnamed = key.split_once('_').unwrap_or((key, key));
+        let (noun, name) = of.map_or(unnamed, |name| (key, name));
+        self.credentials = exported_credentials(org, noun, name, names.fields);
         Ok(())
     }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::setting::Setting;
 use super::settings::{DECLARATIONS, Owner, Secrets};
 use crate::output::Format;
-use crate::{Context, Exit, Failure, exit_of};
+use crate::{Context, Failure};
 
 /// Prints the settings of a formation that differ from their defaults.
 pub(crate) async fn formation_settings(
@@ -31,15 +31,8 @@ async fn print(context: &Context, org: &str, owner: Owner, id: &str) -> Result<(
     for declaration in
         DECLARATIONS.iter().filter(|one| one.owner == owner && one.secrets == Secrets::None)
     {
-        let response = match context
-            .client
-            .send(declaration.request(Method::GET, Some(org), Some(id)))
-            .await
-        {
-            // The gateway is an earlier release.
-            Err(error) if exit_of(&error) == Exit::NotFound => continue,
-            response => response?,
-        };
+        let response =
+            context.client.send(declaration.request(Method::GET, Some(org), Some(id))).await?;
         for setting in Setting::all_stored(declaration, Some(org), Some(id), response.json()) {
             let row = |name: &str, value: &Value| json!({ "name": format!("{}.{name}", declaration.key), "value": value });
             rows.extend(setting.changed_values().iter().map(|(name, value)| row(name, value)));

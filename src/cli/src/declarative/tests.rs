@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use super::files::Desired;
 use super::live::{Live, Stored};
 use super::plan::{Options, Plan};
-use super::resource::Spec;
 
 /// A resource with secrets.
 struct Holder {
@@ -210,27 +209,6 @@ fn every_type_with_a_secret_in_the_format_has_a_holder() {
         definitions.filter(|(_, one)| has_secret(one)).map(|(name, _)| name.as_str()).collect();
     found.remove("Credentials");
     assert_eq!(found, holders().iter().map(|holder| holder.schema).collect());
-}
-
-#[test]
-fn gateway_that_cannot_list_credentials_gets_no_request_that_replaces_them() {
-    for holder in holders() {
-        if holder.list != "settings" || holder.transmitted != OF_WEBHOOK {
-            continue;
-        }
-        let mut live = holder.cluster();
-        for stored in live.resources.values_mut() {
-            if let Spec::Setting(setting) = &mut stored.resource.spec {
-                setting.credentials.clear();
-                setting.has_unlisted_credentials = true;
-            }
-        }
-        let desired = holder.files(&[Says::Reference, Says::Nothing], None);
-        let plan =
-            |update_secrets| Plan::new(&desired, &live, Options { prune: true, update_secrets });
-        assert!(plan(false).changes.is_empty());
-        assert!(plan(true).changes[0].conflict.as_ref().unwrap().contains("earlier release"));
-    }
 }
 
 #[test]

@@ -21,7 +21,6 @@ use super::resource::{Resource, Spec};
 use super::secret::read_fields;
 use super::setting::Setting;
 use super::{Confirmations, ports};
-use crate::kept_credentials::explain_earlier_release;
 
 /// Delay after creating a rule. Rule IDs order rules of equal priority, but are random within one millisecond.
 const RULE_SPACING: Duration = Duration::from_millis(1);
@@ -246,24 +245,22 @@ impl Writer<'_> {
         }
         let stored = self.change.stored();
         let mut fields = secrets.0.clone();
-        let is_listed = stored.is_some_and(|stored| !stored.resource.has_unlisted_credentials());
         // Any other update keeps all credentials.
         let may_drop_one = plan.changes_any() || self.change.touches_destination();
         let keeps_credentials =
-            setting.declaration.secrets.has_credentials() && is_listed && may_drop_one;
+            setting.declaration.secrets.has_credentials() && stored.is_some() && may_drop_one;
         if keeps_credentials {
             fields.insert("keep_credentials".to_owned(), json!(plan.kept_credentials()));
         }
         let request = setting.write_request(self.client, org, stored.is_some(), fields).await?;
-        self.send(request).await.map_err(|error| explain_earlier_release(error, keeps_credentials))
+        self.send(request).await
     }
 
     async fn provider(&self, provider: &Provider, secrets: &SecretValues) -> Result<(), Error> {
         let stored = self.change.stored().map(|stored| &stored.resource);
         let id = &provider.idp_id;
         let mut body = provider_body(provider, stored, secrets);
-        let removes_secret = !self.change.secrets.removed.is_empty();
-        if removes_secret {
+        if !self.change.secrets.removed.is_empty() {
             body.remove_client_secret = Some(true);
         }
         let request = match (self.org, stored) {
@@ -272,7 +269,7 @@ impl Writer<'_> {
             (org, None) => requests::create_provider(org, &body),
             (org, Some(_)) => requests::update_provider(org, id, &body),
         };
-        self.send(request).await.map_err(|error| explain_earlier_release(error, removes_secret))
+        self.send(request).await
     }
 
     async fn sink(&self, sink: &Sink, secrets: &SecretValues) -> Result<(), Error> {
@@ -296,9 +293,8 @@ impl Writer<'_> {
         };
         let mut patch = sink_patch(self.change, sink);
         patch.credentials = secrets.credentials();
-        let keeps_credentials = patch.keep_credentials.is_some();
         let request = specs::update_sink(self.org, &stored.id, &patch);
-        self.send(request).await.map_err(|error| explain_earlier_release(error, keeps_credentials))
+        self.send(request).await
     }
 }
 
@@ -316,7 +312,7 @@ pub(super) fn sink_patch(change: &Change<'_>, sink: &Sink) -> SinkSpec {
     // This also stores a derived name.
     patch.name = sink.name.clone();
     patch.accept_similar_fields = change.has_similar_fields.then_some(true);
-    // An earlier release rejects the field, so it is sent only if the result depends on it.
+    // The field is sent only if the result depends on it.
     let plan = &change.secrets;
     let would_drop_one = plan.sends() && plan.keeps_provided_credential();
     if would_drop_one || !plan.removed.is_empty() {

@@ -119,14 +119,7 @@ pub(super) async fn logout(arguments: LogoutArguments) -> Result<(), Failure> {
     };
     let client = client.with_token(Some(token.expose()));
     let body = SignOutBody { everywhere: Some(arguments.everywhere) };
-    let result = match client.call(requests::sign_out(&body)).await {
-        // Earlier releases have only this route.
-        Err(Error::Problem { status: 404 | 405, .. }) => {
-            client.send(requests::delete_session(&body)).await.map(|_| SignedOutView::default())
-        }
-        result => result,
-    };
-    let signed_out = match result {
+    let signed_out = match client.call(requests::sign_out(&body)).await {
         Ok(view) => view,
         // An expired or revoked session only needs to be deleted locally, but it can't revoke other sessions.
         Err(Error::Problem { status: 401, .. }) if !arguments.everywhere => {

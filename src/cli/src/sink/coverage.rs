@@ -102,11 +102,7 @@ pub(super) async fn explain(
 
 /// Prints a sink's skips and backfills below its status.
 pub(super) async fn print_details(context: &Context, org: &str, sink: &str) -> Result<(), Failure> {
-    let coverage = match context.client.send(requests::get_sink_coverage(org, sink)).await {
-        // An earlier release has no such route.
-        Err(error) if exit_of(&error) == Exit::NotFound => return Ok(()),
-        response => response?.into_json(),
-    };
+    let coverage = context.client.send(requests::get_sink_coverage(org, sink)).await?.into_json();
     context.print_details(SKIP_COLUMNS, items(&coverage["skips"]))?;
     context.print_details(BACKFILL_COLUMNS, items(&coverage["backfills"]))
 }

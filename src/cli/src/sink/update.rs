@@ -11,8 +11,8 @@ use super::redaction::send_confirmed;
 use super::{Target, coverage, print};
 use crate::confirm::Warnings;
 use crate::fields::field;
-use crate::kept_credentials::{GivenCredentials, explain_earlier_release};
-use crate::{Context, Exit, Failure, exit_of};
+use crate::kept_credentials::GivenCredentials;
+use crate::{Context, Failure};
 
 #[derive(Args, Debug)]
 pub(super) struct Update {
@@ -57,20 +57,12 @@ pub(super) async fn run(context: &Context, org: &str, update: Update) -> Result<
     }
 }
 
-/// Returns the consequences of an update. An earlier release reports none.
+/// Returns the consequences of an update.
 pub(crate) async fn preview(
     client: &Client,
     org: &str,
     sink: &str,
     patch: &SinkSpec,
 ) -> Result<SinkUpdatePreview, Error> {
-    match client
-        .call(specs::preview_sink_update(org, sink, &patch.clone().with_credentials(None)))
-        .await
-    {
-        Err(error) if exit_of(&error) == Exit::NotFound => Ok(SinkUpdatePreview::default()),
-        result => {
-            result.map_err(|error| explain_earlier_release(error, patch.keep_credentials.is_some()))
-        }
-    }
+    client.call(specs::preview_sink_update(org, sink, &patch.clone().with_credentials(None))).await
 }

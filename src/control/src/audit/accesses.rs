@@ -15,7 +15,6 @@ use peat_gateway_state::command::{AccessRecord, RecordAccesses};
 use peat_gateway_state::description::{AuditName, OPERATION_DETAIL};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{AuditAction, AuditDetail, PersonId};
-use peat_gateway_state::version_gates::IDENTITY_FROM;
 use peat_gateway_state::{Actor, Command, Reader, codec, query};
 use tokio_util::sync::CancellationToken;
 
@@ -95,9 +94,6 @@ impl AccessLog {
         name: Option<AuditName>,
         target: String,
     ) -> Result<(), Error> {
-        if self.store.cluster_version() < IDENTITY_FROM {
-            return Ok(());
-        }
         let organization = org.map(|org| query::organization(reader, org)).transpose()?.flatten();
         let organization = organization.map(|found| (found.org_id, found.created_at));
         let Actor { principal, source, request_id, method } = call.actor();

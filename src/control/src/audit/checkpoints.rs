@@ -14,7 +14,6 @@ use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::command::SignAudit;
 use peat_gateway_state::ids::{OrgId, PublicKey};
 use peat_gateway_state::record::{AuditAction, AuditEntry, AuditMark, Checkpoint, SealedSecret};
-use peat_gateway_state::version_gates::IDENTITY_FROM;
 use peat_gateway_state::{Command, Envelope, Reader, keys, query};
 use zeroize::Zeroizing;
 
@@ -61,12 +60,10 @@ impl Checkpoints {
         loop {
             tokio::time::sleep(pause).await;
             pause = interval.min(RETRY_DELAY);
-            if self.store.cluster_version() >= IDENTITY_FROM {
-                match self.sign_all().await {
-                    Ok(()) => pause = interval,
-                    Err(error) => {
-                        tracing::warn!(%error, "failed to sign the audit log; retrying")
-                    }
+            match self.sign_all().await {
+                Ok(()) => pause = interval,
+                Err(error) => {
+                    tracing::warn!(%error, "failed to sign the audit log; retrying")
                 }
             }
         }

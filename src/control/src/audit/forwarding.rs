@@ -19,7 +19,7 @@ use peat_gateway_state::{Command, keys, query};
 
 use super::readable_chain;
 use crate::access::{Operation, Resource, authorize};
-use crate::sinks::encryption::{check_basic_auth, checked_settings, complete};
+use crate::sinks::encryption::{checked_settings, complete};
 use crate::sinks::ownership::require_own;
 use crate::sinks::payload::needs_state;
 use crate::store::Store;
@@ -100,7 +100,6 @@ impl AuditForwarding {
             let detail = "hash_key applies only to sinks; audit entries are forwarded unredacted";
             return Err(Error::field("invalid_credentials", "/credentials/hash_key", detail));
         }
-        check_basic_auth(self.store.cluster_version(), sink_type, credentials.as_ref())?;
         settings.sink_type = sink_type.stored();
         let snapshot = self.store.read_linearizable(0).await?;
         let reviewed_revision = reviewed_revision(&snapshot, owner.as_ref())?;

@@ -55,7 +55,7 @@ impl Snapshots {
 /// Records in the cluster's audit log who exported the state. Reuses the command for rejected requests,
 /// because nodes of every version support it.
 pub(crate) async fn audit_snapshot(rejections: &RejectionLog, call: &Call, target: &str) {
-    let person = call.caller.person_id().filter(|_| rejections.stores_details());
+    let person = call.caller.person_id();
     let taken = RejectionRecord {
         org_id: None,
         actor: call.actor(),

@@ -27,8 +27,6 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_state::command::{ChangePresence, Extension, PresenceChange};
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
-use peat_gateway_state::outcome::code;
-use peat_gateway_state::version_gates::PRESENCE_FROM;
 use peat_gateway_state::{Reader, query};
 
 use self::roster::Roster;
@@ -257,12 +255,6 @@ impl Devices {
             _ => self.store.read_since(index).await?,
         };
         let formation = scope.formation(&snapshot)?;
-        if self.store.cluster_version() < PRESENCE_FROM {
-            let detail = format!(
-                "the presence of devices requires cluster version {PRESENCE_FROM}: finish the upgrade"
-            );
-            return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
-        }
         self.rosters.read(snapshot, formation, describe).await
     }
 }

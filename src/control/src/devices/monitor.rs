@@ -10,7 +10,6 @@ use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{Extension, PEERS_PER_COMMAND_MAX, ReportPresence, Transition};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::PresenceState;
-use peat_gateway_state::version_gates::PRESENCE_FROM;
 use peat_gateway_state::{ReadError, Reader, query};
 use serde_json::json;
 
@@ -50,9 +49,6 @@ impl Devices {
     }
 
     async fn report(&self, work: &LeaderWork, observed: &mut Observed) -> Activation {
-        if self.store.cluster_version() < PRESENCE_FROM {
-            return Ok(());
-        }
         let rosters = self.active_rosters().await?;
         let before = observed.clone();
         let reports;

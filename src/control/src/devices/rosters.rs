@@ -5,7 +5,6 @@ use std::sync::Arc;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::record::Formation;
-use peat_gateway_state::version_gates::DEVICE_NAMES_FROM;
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::names::{NameCache, NamesByMesh};
@@ -72,13 +71,13 @@ impl Rosters {
     }
 
     /// Returns the node IDs without certificates from which any of these keys is derived, for the audit log. Returns
-    /// `None` if there are none, or if the cluster can't record them yet.
+    /// `None` if there are none.
     pub(super) async fn derived_names(
         &self,
         scope: &FormationRef,
         keys: &[PublicKey],
     ) -> Result<Option<Vec<MeshNodeId>>, Error> {
-        if keys.is_empty() || self.store.cluster_version() < DEVICE_NAMES_FROM {
+        if keys.is_empty() {
             return Ok(None);
         }
         let snapshot = self.store.read_linearizable(0).await?;

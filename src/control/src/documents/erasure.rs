@@ -4,9 +4,8 @@ use peat_gateway_api_types::DocumentStatus;
 use peat_gateway_documents::query::{ContentCache, Source};
 use peat_gateway_state::command::ChangeDocument;
 use peat_gateway_state::ids::DocumentKey;
-use peat_gateway_state::query::{erased_document, is_held, restore_state};
+use peat_gateway_state::query::{erased_document, restore_state};
 use peat_gateway_state::record::{DocumentAction, ErasureTerms, JournalRow, RELEARNING_MS};
-use peat_gateway_state::version_gates::ERASURE_RECORDS_FROM;
 use peat_gateway_state::{Reader, Space, keys, query};
 
 use super::Documents;
@@ -14,35 +13,16 @@ use super::lifecycle::document_key;
 use super::version_fields::Content;
 use crate::access::{Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
-use crate::{Call, Error, Reply, Service};
-
-impl Service {
-    /// Like [`Documents::erase`]. With `allows_unknown`, it also accepts a key of which the gateway has no trace.
-    ///
-    /// # Errors
-    /// As [`Documents::erase`].
-    pub async fn erase_document(
-        &self,
-        call: &Call,
-        org: &str,
-        app: &str,
-        key: &str,
-        allows_unknown: bool,
-    ) -> Result<Reply<DocumentStatus>, Error> {
-        let store = &self.documents.store;
-        // The backup of an earlier release would otherwise erase nothing until it is released, which raises the version too.
-        if store.cluster_version() < ERASURE_RECORDS_FROM
-            && call.caller.may(Operation::FinishUpgrade, Resource::Platform)
-            && is_held(store.read_local().await?.reader())?
-        {
-            store.read_since(self.upgrades.finish(call, Vec::new()).await?.index).await?;
-        }
-        self.documents.erase_with(call, org, app, key, allows_unknown).await
-    }
-}
+use crate::{Call, Error, Reply};
 
 impl Documents {
-    pub(super) async fn erase_with(
+    /// Erases a document.
+    ///
+    /// With `allows_unknown`, it also accepts a key of which the gateway has no trace.
+    ///
+    /// # Errors
+    /// `not_found`, `quota_exceeded`, `version_not_enabled`, and `approval_required` under the two-person rule.
+    pub async fn erase(
         &self,
         call: &Call,
         org: &str,
@@ -59,14 +39,12 @@ impl Documents {
             DocumentAction::Erase,
         );
         let snapshot = self.store.read_linearizable(0).await?;
-        if allows_unknown || self.store.cluster_version() >= ERASURE_RECORDS_FROM {
-            command.terms = Some(
-                snapshot
-                    .read_long(move |reader| terms(reader, &scope, &key, allows_unknown))
-                    .await?
-                    .value,
-            );
-        }
+        command.terms = Some(
+            snapshot
+                .read_long(move |reader| terms(reader, &scope, &key, allows_unknown))
+                .await?
+                .value,
+        );
         self.request(call, command).await
     }
 }

@@ -94,20 +94,6 @@ impl Documents {
         })
     }
 
-    /// Erases a document.
-    ///
-    /// # Errors
-    /// `not_found`, `quota_exceeded`, `version_not_enabled`, and `approval_required` under the two-person rule.
-    pub async fn erase(
-        &self,
-        call: &Call,
-        ids: (&str, &str),
-        key: &str,
-    ) -> Result<Reply<DocumentStatus>, Error> {
-        let (org, app) = ids;
-        self.erase_with(call, org, app, key, false).await
-    }
-
     /// Ends a document's divergence in favor of the version with these heads, or of the current one.
     ///
     /// # Errors

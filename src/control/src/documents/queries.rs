@@ -26,8 +26,6 @@ const PAGE_TIME_MAX: Duration = Duration::from_secs(5);
 const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(2);
 /// An export ends after this long, because its view keeps old rows on the disk.
 const EXPORT_TIME_MAX: Duration = Duration::from_secs(1800);
-/// The cluster version since which every node understands a cursor that names its view.
-const VIEW_CURSORS_FROM: u16 = 10;
 const VIEW_CHANGED: &str = "documents have changed since the previous page, whose view this node doesn't have, so a match may \
                             be missing or listed twice; request all pages from one node within a minute of each other, or \
                             use an export";
@@ -113,9 +111,7 @@ impl Documents {
         if has_changed {
             result.add_warning(QueryWarning::new(VIEW_CHANGED, None));
         }
-        if let Some(cursor) = &mut result.next_cursor
-            && self.store.cluster_version() >= VIEW_CURSORS_FROM
-        {
+        if let Some(cursor) = &mut result.next_cursor {
             *cursor = format!("{} {cursor}", id.sequence);
             listings.keep(id, session.into_snapshot(), opened_at);
         }

@@ -7,7 +7,6 @@ use peat_gateway_state::command::RequestEnrollment;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::EnrollmentRequest;
-use peat_gateway_state::version_gates::RECOVERY_FROM;
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, query};
 
 use super::admission::{OPEN_TIER, dry_run};
@@ -61,7 +60,7 @@ impl Enrollment {
         let snapshot = self.store.read_local().await?;
         let reader = snapshot.reader();
         let former = query::returning_node(reader, (org, app), &key, expiry_time(reader)?)?;
-        let Some(node_id) = former.filter(|_| self.store.cluster_version() >= RECOVERY_FROM) else {
+        let Some(node_id) = former else {
             return Ok(None);
         };
         if let Some(request) = query::enrollment_request(reader, org, app, &key)? {

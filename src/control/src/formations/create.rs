@@ -11,7 +11,6 @@ use peat_gateway_state::command::CreateFormation;
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{EnrollmentPolicy, EnrollmentSettings, Formation, SealedSecret};
-use peat_gateway_state::version_gates::{ADOPTION_FROM, PEAT_NODE_FROM};
 use peat_gateway_state::{Command, query};
 use zeroize::Zeroizing;
 
@@ -20,7 +19,7 @@ use super::{Formations, SharedKey, formation, merge_enrollment};
 use crate::access::{Operation, Resource, authorize};
 use crate::requests::specs::check_usage;
 use crate::requests::unit_checks::check_enrollment;
-use crate::{Call, Error, Kind, Reply, binding, org_id, seal_domain};
+use crate::{Call, Error, Reply, binding, org_id, seal_domain};
 
 /// Maximum number of attempts to generate a genesis with an unused 32-bit mesh ID. After that, the request
 /// fails with a conflict.
@@ -69,13 +68,6 @@ impl Formations {
         mut new: FormationSpec,
         shared: &SharedKey,
     ) -> Result<Reply<Formation>, Error> {
-        // An older build would ignore the key in the genesis and derive a different one.
-        if self.store.cluster_version() < PEAT_NODE_FROM {
-            let detail = format!(
-                "a shared key needs cluster version {PEAT_NODE_FROM}; finish the upgrade first"
-            );
-            return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
-        }
         new.enrollment.get_or_insert_default().mesh_access.get_or_insert(Access::Secret);
         self.create_with_new_genesis(call, org, new, Some(shared)).await
     }
@@ -132,9 +124,7 @@ impl Formations {
         let org_id = org_id(org)?;
         let app_id = check_new(&new)?;
         self.prepare_for_port(&mut new)?;
-        if self.store.cluster_version() >= ADOPTION_FROM {
-            new.enrollment.get_or_insert_default().adopts_certificates.get_or_insert(true);
-        }
+        new.enrollment.get_or_insert_default().adopts_certificates.get_or_insert(true);
         let genesis = self.decode_genesis(&app_id, genesis).await?;
         let policy = match genesis.policy() {
             Policy::Strict => EnrollmentPolicy::Strict,

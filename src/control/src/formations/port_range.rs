@@ -6,27 +6,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use peat_gateway_api_types::{Gap, GapReason};
-use peat_gateway_state::query;
 use peat_gateway_state::record::{Formation, MESH_SLOTS_MAX};
 
 use crate::formations::mesh_address::MeshAddresses;
-use crate::store::Store;
-
-/// The first cluster version in which formations have slots.
-const SLOTS_FROM: u16 = 5;
 
 /// The UDP ports at which devices can reach the gateway. Clones share the range.
 #[derive(Clone)]
 pub struct PortRange {
-    store: Store,
     addresses: Arc<MeshAddresses>,
     /// The number of exposed ports; 0 if all are exposed.
     exposed: Arc<AtomicU64>,
 }
 
 impl PortRange {
-    pub(crate) fn new(store: Store, addresses: Arc<MeshAddresses>) -> Self {
-        Self { store, addresses, exposed: Arc::default() }
+    pub(crate) fn new(addresses: Arc<MeshAddresses>) -> Self {
+        Self { addresses, exposed: Arc::default() }
     }
 
     /// Sets how many ports are exposed, starting at the first formation's. 0, the default, means all.
@@ -36,21 +30,7 @@ impl PortRange {
 
     /// Whether formations are assigned fixed ports.
     pub(crate) fn is_fixed(&self) -> bool {
-        self.addresses.bind.port() != 0 && self.store.cluster_version() >= SLOTS_FROM
-    }
-
-    /// Returns the port that a formation will get when the upgrade from cluster version 4 is finished. Binding it
-    /// early keeps the upgrade from moving the formation.
-    pub async fn planned(&self, formation: &Formation) -> Option<u16> {
-        if self.addresses.bind.port() == 0 || self.is_fixed() {
-            return None;
-        }
-        let snapshot = self.store.read_local().await.ok()?;
-        let order = query::formations_in_slot_order(snapshot.reader()).ok()?;
-        let slot = order
-            .iter()
-            .position(|(org, app)| (org, app) == (&formation.org_id, &formation.app_id))?;
-        self.addresses.bind.port().checked_add(slot.try_into().ok()?)
+        self.addresses.bind.port() != 0
     }
 
     /// Returns why devices can't connect to a formation; `None` if they can, or if ports aren't fixed.

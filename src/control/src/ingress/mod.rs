@@ -35,7 +35,6 @@ use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{IngressUpdate, ReportIngress};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::Role;
-use peat_gateway_state::version_gates::INGRESS_FROM;
 use peat_gateway_state::{Command, Outcome, ReadError, Reader};
 use prometheus::Registry;
 
@@ -76,14 +75,12 @@ impl Ingress {
         let leader = Leader(work);
         let consume = async {
             loop {
-                if leader.0.handle.cluster_version() >= INGRESS_FROM {
-                    let problem = Box::pin(supervisor::run(&self, &leader)).await;
-                    if let Err(error) = supervisor::set_health(&leader, None, Some(problem)).await {
-                        tracing::debug!(
-                            error = chain(&error),
-                            "failed to record the state of the ingress"
-                        );
-                    }
+                let problem = Box::pin(supervisor::run(&self, &leader)).await;
+                if let Err(error) = supervisor::set_health(&leader, None, Some(problem)).await {
+                    tracing::debug!(
+                        error = chain(&error),
+                        "failed to record the state of the ingress"
+                    );
                 }
                 tokio::time::sleep(RESTART_DELAY).await;
             }

@@ -133,9 +133,7 @@ impl Jobs {
 
     /// Returns the ID of the job that a redrive started, if any.
     pub fn redrive_job_id(&self, org: &str, letters: &Reply<u64>) -> Option<String> {
-        let keeps_jobs =
-            self.store.cluster_version() >= peat_gateway_state::version_gates::IDENTITY_FROM;
-        (keeps_jobs && letters.value > 0).then(|| job_id(org, letters.index))
+        (letters.value > 0).then(|| job_id(org, letters.index))
     }
 }
 

@@ -14,7 +14,6 @@ use peat_gateway_api_types::{FlowHistoryView, FlowInterval, SinkState};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
-use peat_gateway_state::version_gates::REPAIR_FROM;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -245,8 +244,7 @@ impl FlowHistory {
 
     /// Returns the current flows, or `None` if this node's state may be outdated.
     async fn sample(&self) -> Option<Sample> {
-        // Earlier cluster versions don't count deliveries.
-        if self.status.check_readiness().is_err() || self.store.cluster_version() < REPAIR_FROM {
+        if self.status.check_readiness().is_err() {
             return None;
         }
         let flows = self.flow.current(0).await.ok()?;

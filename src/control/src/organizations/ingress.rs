@@ -6,7 +6,6 @@ use peat_gateway_api_types::{IngressSelectionBody, IngressView};
 use peat_gateway_state::command::{ChangeIngress, Idempotency, IngressChange};
 use peat_gateway_state::ids::{Hash32, OrgId};
 use peat_gateway_state::record::{IngressCommand, Role};
-use peat_gateway_state::version_gates::INGRESS_FROM;
 use peat_gateway_state::{Command, Outcome, ReadError, Reader, Space, query};
 
 use crate::access::{Caller, Operation, Resource, authorize};
@@ -171,11 +170,6 @@ impl Ingress {
 /// # Errors
 /// The state can't be read.
 pub fn connection_problem(reader: &dyn Reader) -> Result<Option<String>, ReadError> {
-    if query::settings(reader)?.is_some_and(|settings| settings.version < INGRESS_FROM) {
-        return Ok(Some(format!(
-            "commands over NATS need cluster version {INGRESS_FROM}; finish the upgrade"
-        )));
-    }
     let epoch = query::epoch(reader)?.map(|current| current.epoch.0);
     Ok(match query::ingress_health(reader, None)? {
         Some(health) if Some(health.epoch) == epoch => health.problem,

@@ -12,17 +12,14 @@ use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{SealedSecret, Sink, SinkKind};
-use peat_gateway_state::version_gates::{DELIVERY_FROM, IMAGES_FROM};
 
 use super::kept_credentials::StoredCredentials;
 use super::{Sinks, existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
-use crate::{Call, Error, Kind, Reply, binding, org_id, seal_domain};
+use crate::{Call, Error, Reply, binding, org_id, seal_domain};
 
 /// Minimum size of a hash key, in bytes. A shorter key could be guessed from one known value and its hash.
 const HASH_KEY_BYTES_MIN: usize = 16;
-/// The first cluster version in which webhooks send a user and password.
-const BASIC_AUTH_FROM: u16 = 8;
 
 impl Sinks {
     /// Returns the names of a sink's credentials and, if known, when they were set (Unix ms).
@@ -80,7 +77,6 @@ impl Sinks {
             let old = old.unwrap_or_default();
             let merged = StoredCredentials { credentials: &old, settings: &before }
                 .keep(names, given, kind)?;
-            check_basic_auth(self.store.cluster_version(), &kind.sink_type, Some(&merged))?;
             // A hash key that is in use stays, because another one would change every hash.
             let fallback = hashes.then(|| old.clone());
             let (new, generated) = complete_with_hash_key(Some(merged), fallback, kind, hashes)?;
@@ -115,7 +111,6 @@ impl Sinks {
             kept.hash_key = Some(generate_hash_key());
             return Ok((Some(self.encrypt_next(call, stored, &kept).await?), None));
         };
-        check_basic_auth(self.store.cluster_version(), &kind.sink_type, Some(&given))?;
         let had_some = old.as_ref().is_some_and(|old| *old != SinkCredentials::default());
         let (credentials, generated) = complete_with_hash_key(Some(given), old, kind, hashes)?;
         let Some(credentials) = credentials else {
@@ -154,20 +149,6 @@ impl Sinks {
     ) -> Result<SealedSecret, Error> {
         let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         let seal_domain = seal_domain(&snapshot)?;
-        // `apply` can't inspect encrypted data, so the version is checked here.
-        let version = query::settings(snapshot.reader())?.map(|settings| settings.version);
-        if credentials.has_certificates() && version < Some(DELIVERY_FROM) {
-            let detail = format!(
-                "sink certificates require cluster version {DELIVERY_FROM}: finish the upgrade"
-            );
-            return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
-        }
-        if credentials.hash_key.is_some() && version < Some(IMAGES_FROM) {
-            let detail = format!(
-                "hashed fields and hash_key require cluster version {IMAGES_FROM}: finish the upgrade"
-            );
-            return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
-        }
         drop(snapshot);
         let kind = SecretKind::SinkCredentials;
         let bound = binding(seal_domain, org, kind, sink.as_str(), record_version);
@@ -338,24 +319,6 @@ pub(super) fn complete_with_hash_key(
         }
     }
     Ok((credentials, generated))
-}
-
-/// Rejects Basic authentication for a webhook while the cluster may have nodes that would silently omit it.
-pub(crate) fn check_basic_auth(
-    cluster_version: u16,
-    settings: &SinkType,
-    credentials: Option<&SinkCredentials>,
-) -> Result<(), Error> {
-    let has_login =
-        credentials.is_some_and(|given| given.user.is_some() || given.password.is_some());
-    if has_login && matches!(settings, SinkType::Webhook(_)) && cluster_version < BASIC_AUTH_FROM {
-        let detail = format!(
-            "a webhook's user and password require cluster version {BASIC_AUTH_FROM}: finish the upgrade, or set \
-             Authorization in the credentials' headers"
-        );
-        return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
-    }
-    Ok(())
 }
 
 /// Converts a validation error for a field of the request's `object`.

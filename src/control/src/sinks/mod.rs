@@ -30,14 +30,13 @@ use peat_gateway_keys::Keyring;
 use peat_gateway_state::command::{CreateSink, DeleteSink, SeekSink, SeekTarget};
 use peat_gateway_state::ids::{NAME_BYTES_MAX, OrgId, SinkId};
 use peat_gateway_state::record::{EventKind, Payload, Redaction, Sink, SinkFilter, SinkStart};
-use peat_gateway_state::version_gates::{DELIVERY_FROM, PEAT_NODE_FROM};
 use peat_gateway_state::{Command, Outcome, Reader, query};
 
 use crate::access::{Operation, Resource, authorize};
 use crate::audit::accesses::AccessLog;
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply, Snapshot, org_id, unexpected};
-use encryption::{check_basic_auth, checked_settings, complete_with_hash_key};
+use encryption::{checked_settings, complete_with_hash_key};
 use payload::PayloadSettings;
 use request::SinkRequest;
 pub use request::sink_credentials;
@@ -132,14 +131,10 @@ impl Sinks {
 
     /// Returns where a sink starts unless the request says so. Without the current documents, its consumer would get
     /// patches to documents that it never had.
-    fn default_start(&self, filter: &SinkFilter) -> SinkStart {
+    fn default_start(filter: &SinkFilter) -> SinkStart {
         let has_snapshots =
             filter.kinds.as_ref().is_none_or(|kinds| kinds.contains(&EventKind::Snapshot));
-        if has_snapshots && self.store.cluster_version() >= DELIVERY_FROM {
-            SinkStart::Snapshot
-        } else {
-            SinkStart::Now
-        }
+        if has_snapshots { SinkStart::Snapshot } else { SinkStart::Now }
     }
 
     /// Returns the command that creates a sink, and the signing secret if one was generated.
@@ -164,18 +159,14 @@ impl Sinks {
             org_id: org_id.clone(),
             sink_id: sink_id.clone(),
             sink_type: settings.stored(),
-            start: spec.start.map_or_else(|| self.default_start(&filter), Into::into),
+            start: spec.start.map_or_else(|| Self::default_start(&filter), Into::into),
             filter,
             credentials: sealed,
             order: spec.order.map(Into::into),
             attempts_max: spec.attempts_max,
             name: checked_name(spec.name)?.filter(|name| !name.is_empty()),
-            unwrap_value: if self.store.cluster_version() >= PEAT_NODE_FROM {
-                spec.unwrap_value.or(Some(true))
-            } else {
-                spec.unwrap_value.filter(|unwraps| *unwraps)
-            },
-            // The defaults are omitted, so that stating them doesn't require a newer cluster version.
+            unwrap_value: spec.unwrap_value.or(Some(true)),
+            // The defaults are omitted, so that each setting has one stored form.
             payload: spec.payload.map(Payload::from).filter(|payload| *payload != Payload::Patches),
             redaction: spec.redact.map(Redaction::from).filter(|fields| !fields.is_empty()),
         });
@@ -204,11 +195,6 @@ impl Sinks {
         )?;
         ownership::require_own(&self.store, node, call, Some(org), &settings.sink_type).await?;
         self.check_filter(call, org, None, new.filter.get_or_insert_default()).await?;
-        check_basic_auth(
-            self.store.cluster_version(),
-            &settings.sink_type,
-            new.credentials.as_ref(),
-        )?;
         let payload = PayloadSettings::of_new(&new.spec);
         payload.check(&settings)?;
         let hashes = payload.hashes();

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use peat_gateway_api_types::{SinkRoute, SinkSpec, SpecUsage};
+use peat_gateway_api_types::{SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
 use peat_gateway_cdc::sinks::{Failure, Kind as _, OpenContext, Settings};
 use peat_gateway_cdc::{attempt_log, test_event};
@@ -11,7 +11,6 @@ use peat_gateway_state::audit_text::AuditTarget;
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Attempt, AuditAction, Payload, SinkFilter};
-use peat_gateway_state::version_gates::SINK_ROUTES_FROM;
 
 use super::request::SinkRequest;
 use super::{Sinks, sink_id};
@@ -63,10 +62,7 @@ impl Sinks {
         let mut new = SinkRequest::parse(spec, SpecUsage::Create)?;
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let org = org_id(org)?;
-        let (mut settings, _) = self.prepare(call, &org, &mut new).await?;
-        if self.store.cluster_version() < SINK_ROUTES_FROM {
-            settings.options.route = Some(SinkRoute::Direct);
-        }
+        let (settings, _) = self.prepare(call, &org, &mut new).await?;
         let tested = TestedSink {
             org: &org,
             sink: "new",

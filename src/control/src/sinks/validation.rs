@@ -6,9 +6,7 @@ use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 use peat_gateway_state::record::Sink;
 
-use super::encryption::{
-    check_basic_auth, check_destination, complete_with_hash_key, normalized, secure_by_default,
-};
+use super::encryption::{check_destination, complete_with_hash_key, normalized, secure_by_default};
 use super::filter::check_collections;
 use super::payload::PayloadSettings;
 use super::request::SinkRequest;
@@ -52,11 +50,6 @@ impl Sinks {
         if !keep_destination {
             secure_by_default(&mut settings, stored.as_ref().map(|sink| &sink.sink_type))?;
             check_destination(&self.sink_settings, org, &settings)?;
-            check_basic_auth(
-                self.store.cluster_version(),
-                &settings.sink_type,
-                credentials.as_ref(),
-            )?;
             complete_with_hash_key(credentials, None, &settings, payload.hashes())?;
         }
         Ok(Reply { value: settings.sink_type, index: self.store.applied_index() })

@@ -60,7 +60,7 @@ fn key_derivation_is_approved_even_if_the_format_has_no_salt() {
     for salt in [b"salt".as_slice(), kdf::ZERO_SALT, &[]] {
         approved(|| kdf::derive::<32>(salt, &KEY, &[b"one", b"two"]));
     }
-    let (_, count) = count_approved(|| Token::new("token").prove(Form::Hmac, b"kind", &[]));
+    let (_, count) = count_approved(|| Token::new("token").prove(b"kind", &[]));
     assert_eq!(count, 2, "a derivation and an HMAC");
 }
 

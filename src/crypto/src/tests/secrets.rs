@@ -1,5 +1,4 @@
 use super::{array, bytes};
-use crate::cluster_token::Form;
 use crate::{aead, cluster_token, constant_time, kdf, mac, random};
 
 /// Test case 16 of McGrew and Viega's specification of GCM, which NIST SP 800-38D adopts.
@@ -107,17 +106,6 @@ fn hmac_matches_test_cases_1_2_and_6_of_rfc_4231() {
     }
 }
 
-#[test]
-fn a_proof_of_the_cluster_token_is_the_one_that_releases_send() {
-    let proof =
-        cluster_token::Token::new("secret").prove(Form::Blake3, b"identify", &[b"challenge"]);
-    let released = bytes("25cc6bdbe6dc98135e5a8f6ba0b0c9ff59c2d9624111b11a78ea14cb7a244543");
-    assert_eq!(proof.as_bytes(), released);
-    assert!(proof.matches(&released));
-    assert!(!proof.matches(&released[..31]));
-    assert!(!proof.matches(&[0; 32]));
-}
-
 /// The expected values are from Python's `hmac`.
 #[test]
 fn the_hmac_proof_is_the_same_in_both_builds_even_for_an_empty_token() {
@@ -125,8 +113,7 @@ fn the_hmac_proof_is_the_same_in_both_builds_even_for_an_empty_token() {
         ("secret", "b22b8b061c1921ff8076eaa681558083f5aa5152e0ffc383f6c6b6a5fd8120e4"),
         ("", "605b513ba469085429c0061b22f2d5f38d3a0ac5cc4d18afc247a213ac67c2ac"),
     ] {
-        let proof =
-            cluster_token::Token::new(token).prove(Form::Hmac, b"identify", &[b"challenge"]);
+        let proof = cluster_token::Token::new(token).prove(b"identify", &[b"challenge"]);
         assert_eq!(proof.as_bytes(), bytes(expected));
     }
 }

@@ -6,13 +6,12 @@
 //!      ──► rule: the follower is no worse on any sink, formation or connected device ──► transfer, with an audit entry
 //! ```
 //!
-//! `choice` tells whether an operator has chosen this leader, and `released` responds to leaders of the last release.
+//! `choice` tells whether an operator has chosen this leader.
 
 mod choice;
 mod duties;
 mod examiner;
 mod probe;
-mod released;
 mod rule;
 mod search;
 #[cfg(test)]
@@ -58,11 +57,8 @@ pub(super) async fn run(examiner: Examiner, peers: Peers, gaps: Gaps) {
 
 /// Responds to a leader's query; `None` if the text is another query.
 pub(super) async fn respond(examiner: &Examiner, query: &str) -> Option<String> {
-    if let Ok(query) = serde_json::from_str(query) {
-        return serde_json::to_string(&examiner.report(query).await).ok();
-    }
     let query = serde_json::from_str(query).ok()?;
-    serde_json::to_string(&released::respond(examiner, query).await).ok()
+    serde_json::to_string(&examiner.report(query).await).ok()
 }
 
 /// This node, while it leads.

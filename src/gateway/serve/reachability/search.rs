@@ -56,7 +56,7 @@ pub(super) trait Cluster {
     /// Runs on the leader the same checks that followers run. With different ones, a failure that all nodes share could
     /// look like each leader's own.
     async fn examine_leader(&self, targets: &[Target]) -> Option<Vec<Evidence>>;
-    /// Returns `None` if the follower doesn't respond, shouldn't lead, or runs a release without these checks.
+    /// Returns `None` if the follower doesn't respond, or shouldn't lead.
     async fn examine_follower(&self, node: NodeId, targets: &[Target]) -> Option<Report>;
 }
 

@@ -8,7 +8,7 @@ use peat_gateway_host::problems::{Diagnosis, Problem, ProblemKind, TenantProblem
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::{GeneratedKey, KeyKind};
 
-use super::Context;
+use super::{Context, first_names};
 
 /// Minimum interval between checks.
 const INTERVAL_MIN: Duration = Duration::from_secs(2);
@@ -16,8 +16,6 @@ const INTERVAL_MIN: Duration = Duration::from_secs(2);
 const INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// The interval as a multiple of the last check's duration, so that many keys take 1% of a core.
 const INTERVAL_FACTOR: u32 = 100;
-/// Maximum number of objects that a problem names. The rest are counted.
-const NAMED_MAX: usize = 10;
 
 /// Keeps the problems up to date for as long as it is polled.
 pub(super) async fn watch(Context { keys, problems, .. }: Context) {
@@ -65,10 +63,7 @@ fn problem(org: Option<&OrgId>, kind: KeyKind, names: &[String]) -> TenantProble
     };
     let mut cause = format!("{what} are older than the requirement of the FIPS build");
     if kind != KeyKind::DataKeys {
-        cause += &format!(": {}", names[..names.len().min(NAMED_MAX)].join(", "));
-    }
-    if let more @ 1.. = names.len().saturating_sub(NAMED_MAX) {
-        cause += &format!(" and {more} more");
+        cause += &format!(": {}", first_names(names));
     }
     let problem = Problem::diagnosed(ProblemKind::FIPS_KEYS, Diagnosis::new(cause, remedy));
     problem.about(what.to_owned()).of_tenant(org.map_or("", OrgId::as_str), None)

@@ -21,6 +21,7 @@ mod quotas;
 mod rotations;
 mod sinks;
 mod tokens;
+mod unmatched_people;
 mod upgrade;
 mod voters;
 
@@ -86,6 +87,7 @@ pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
     tasks.spawn(rotations::watch(context.clone()));
     tasks.spawn(sinks::watch(context.clone()));
     tasks.spawn(tokens::watch(context.clone()));
+    tasks.spawn(unmatched_people::watch(context.clone()));
     tasks.spawn(upgrade::watch(context.clone()));
     tasks.spawn(voters::watch(context.clone()));
 }
@@ -104,4 +106,12 @@ fn counted(count: usize, singular: &str, plural: &str) -> String {
 /// life have passed, so that a short-lived one isn't a problem from the start.
 fn due_at(issued_at: u64, expires_at: u64, warning_ms: u64) -> u64 {
     expires_at - warning_ms.min(expires_at.saturating_sub(issued_at) / 4)
+}
+
+/// Lists the first ten names, and counts the rest.
+fn first_names(names: &[String]) -> String {
+    match names.split_at(names.len().min(10)) {
+        (first, []) => first.join(", "),
+        (first, rest) => format!("{} and {} more", first.join(", "), rest.len()),
+    }
 }

@@ -14,7 +14,6 @@ use peat_gateway_host::problems::{
     Diagnosis, INVALID_CERTIFICATES, Problem, ProblemKind, TenantProblem,
 };
 use peat_gateway_state::record::PresenceState;
-use peat_gateway_state::version_gates::PRESENCE_FROM;
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::{Context, timestamp};
@@ -102,9 +101,6 @@ fn read(
     before: &BTreeSet<(String, String)>,
 ) -> Result<Vec<Sample>, ReadError> {
     let mut samples = Vec::new();
-    if query::settings(view)?.is_none_or(|settings| settings.version < PRESENCE_FROM) {
-        return Ok(samples);
-    }
     for formation in query::active_formations(view)? {
         let org = formation.org_id.to_string();
         let app = formation.app_id.to_string();

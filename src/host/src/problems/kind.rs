@@ -214,6 +214,9 @@ impl ProblemKind {
         /// The cluster has exactly two voters.
         TWO_VOTERS = "two_voters", Cluster, "cluster:read", "/cluster", [],
             "The cluster has only two voters", "add a third voter, or remove one with `peat-gateway cluster remove`";
+        /// The migration of an earlier release's data has taken people's access. The subject is their provider.
+        UNMATCHED_PEOPLE = "unmatched_people", Cluster, "access:read", "", [],
+            "People have lost their access in the upgrade", "see `peat-gateway scim unmatched`";
         /// Some members run a build with a newer cluster version than the cluster's.
         UPGRADE = "upgrade", Cluster, "cluster:read", "/cluster", ["UpgradePending"],
             "An upgrade is pending", "see `peat-gateway cluster status`";

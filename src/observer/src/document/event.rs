@@ -143,19 +143,6 @@ pub(crate) fn of_versions(
     }
 }
 
-/// Returns the event of a tombstone for a cluster below version 9, which records no details.
-pub(crate) fn of_tombstone(change_hash: Hash32, deleted_by: String) -> NewEvent {
-    NewEvent {
-        change_hash,
-        actor: deleted_by,
-        patches: b"[]".to_vec(),
-        body: EventBody::Tombstone,
-        wrapping: None,
-        images: None,
-        too_deep: None,
-    }
-}
-
 /// Returns the change hash for a snapshot's event: the SHA-256 of the sorted heads.
 pub(crate) fn snapshot_hash(heads: &[ChangeHash]) -> Hash32 {
     let mut sorted = heads.to_vec();

@@ -99,6 +99,7 @@ pub(crate) fn after(document: &State) -> Images {
 mod tests {
     use automerge::transaction::Transactable as _;
     use automerge::{AutoCommit, ROOT};
+    use peat_gateway_state::record::Deletion;
 
     use super::*;
     use crate::document::replica::Replica;
@@ -119,7 +120,11 @@ mod tests {
         let mut replica = Replica::default();
         replica.record_images(true);
         let mut events = replica.apply_all(document.get_changes(&[])).0;
-        events.push(event::of_tombstone(event::tombstone_hash(b"gone"), String::new()));
+        events.push(NewEvent::of_deletion(
+            event::tombstone_hash(b"gone"),
+            &Deletion::by_tombstone(Default::default(), 0),
+            None,
+        ));
         events.iter_mut().for_each(|event| replica.images.complete(event));
         let all: Vec<_> = events.iter().map(before).collect();
         assert_eq!(all, [None, Some(r#"{"n":1}"#.to_owned()), Some(r#"{"n":20}"#.to_owned())]);
@@ -129,7 +134,11 @@ mod tests {
     fn event_that_would_exceed_the_limit_gets_no_images() {
         let text = vec![b'0'; STAGED_BYTES_MAX];
         let mut recorder = ImageRecorder::Content { text, is_wrapped: false };
-        let mut event = event::of_tombstone(event::tombstone_hash(b"gone"), String::new());
+        let mut event = NewEvent::of_deletion(
+            event::tombstone_hash(b"gone"),
+            &Deletion::by_tombstone(Default::default(), 0),
+            None,
+        );
         recorder.complete(&mut event);
         assert_eq!(event.images, None);
         assert!(matches!(recorder, ImageRecorder::Absent));

@@ -35,20 +35,17 @@ impl Version {
         Self { state, nodes, hashes, actors, changes: Vec::new(), saved: None }
     }
 
-    /// Reads a saved document. With `aging`, that takes linear time however many actors it has.
+    /// Reads a saved document. That takes linear time however many actors it has.
     ///
     /// # Errors
     /// The bytes are invalid or exceed a limit.
-    pub(crate) fn read(saved: &[u8], aging: Option<Aging>) -> Result<Self, chunks::ChunkError> {
-        let changes = match aging {
-            Some(aging) => match chunks::small_history(saved, aging.operations_max) {
-                None => chunks::long_history(saved)?,
-                small => small,
-            },
-            None => None,
+    pub(crate) fn read(saved: &[u8], aging: Aging) -> Result<Self, chunks::ChunkError> {
+        let changes = match chunks::small_history(saved, aging.operations_max) {
+            None => chunks::long_history(saved)?,
+            small => small,
         };
         let Some(changes) = changes else { return chunks::document(saved).map(Self::of) };
-        let version = chunks::catch_panic(|| Self::of_changes(changes, aging))?;
+        let version = chunks::catch_panic(|| Self::of_changes(changes, Some(aging)))?;
         Ok(Self { saved: Some(saved.to_vec()), ..version })
     }
 

@@ -182,19 +182,8 @@ async fn bind<J: Journal>(
             }
         }
     }
-    if context.observer.port_range.gap(formation).is_some() {
-        // The configured port belongs to the first slot, even while that formation isn't running.
-        return at(0).await;
-    }
-    let planned = context.observer.port_range.planned(formation).await;
-    match at(planned.unwrap_or_else(|| bind.port())).await {
-        // Until the cluster version assigns each formation a port, the planned one may be in use.
-        Err(error) if bind.port() != 0 => {
-            tracing::debug!(%error, "configured UDP port is in use; binding an ephemeral port");
-            at(0).await
-        }
-        bound => bound,
-    }
+    // Ports aren't fixed, or this formation's slot has none.
+    at(0).await
 }
 
 /// Binds a formation's `own` port, or a free port if that one is taken.

@@ -11,7 +11,6 @@ use peat_gateway_state::command::{Extension, PEERS_PER_COMMAND_MAX, RecordPeers,
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::record::{LinkReport, Peer, PeerDialect, PeerLink};
 use peat_gateway_state::space::ReadError;
-use peat_gateway_state::version_gates::{IDENTITY_FROM, LINKS_FROM, PEAT_NODE_FROM};
 use peat_gateway_state::{Command, query};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
@@ -28,8 +27,6 @@ use crate::link::peers::{ConnectedPeer, Peers};
 const PERSIST_INTERVAL: Duration = Duration::from_secs(60);
 /// How long further changes are batched after one was written to the state.
 const PERSIST_DELAY: Duration = Duration::from_secs(1);
-/// The first cluster version that stores a peer's dialect and backlog.
-const DETAILS_VERSION: u16 = 5;
 
 /// Reads the summaries that earlier leaders have stored for these peers.
 ///
@@ -106,12 +103,11 @@ impl<J: Journal> PeerWriter<J> {
         let connected = self.connected().await?;
         let is_connected: BTreeSet<PublicKey> = connected.keys().copied().collect();
         peers.extend(connected);
-        let version = self.proposer.journal.version();
         let mut changed = Vec::new();
         for (key, mut peer) in peers {
             let summary = self.summaries.lock().get(&key).cloned();
             if let Some(summary) = &summary {
-                peer.documents_behind = (version >= DETAILS_VERSION).then_some(summary.outstanding);
+                peer.documents_behind = Some(summary.outstanding);
                 if !is_connected.contains(&key) {
                     peer.last_seen = peer.last_seen.max(summary.heard_at);
                 }
@@ -158,19 +154,17 @@ impl<J: Journal> PeerWriter<J> {
         let statuses = self.access.admission_statuses(ids, true).await?;
         let uncertified: BTreeSet<PublicKey> = (statuses.into_iter())
             .filter(|(_, status)| *status == AdmissionStatus::AdmittedUncertified)
-            .filter(|_| journal.version() >= PEAT_NODE_FROM)
             .map(|(id, _)| PublicKey(*id.as_bytes()))
             .collect();
-        let has_details = journal.version() >= DETAILS_VERSION;
-        let epoch = journal.fence().epoch.filter(|_| journal.version() >= IDENTITY_FROM);
+        let epoch = journal.fence().epoch;
         let record = |peer: ConnectedPeer| {
             let key = PublicKey::from_hex(&peer.peer_id)?;
             let record = Peer {
                 peer_id: peer.peer_id,
                 addresses: vec![peer.address?],
                 last_seen: unix_ms(),
-                dialect: has_details.then(|| to_record(peer.dialect)),
-                documents_behind: has_details.then_some(peer.documents_behind),
+                dialect: Some(to_record(peer.dialect)),
+                documents_behind: Some(peer.documents_behind),
                 link: epoch.map(|epoch| PeerLink { since: peer.connected_since, epoch }),
                 uncertified: uncertified.contains(&key).then_some(true),
             };
@@ -189,7 +183,7 @@ impl<J: Journal> PeerWriter<J> {
         self.proposer.propose(&command).await?;
         let reports: Vec<_> =
             devices.iter().filter_map(|(key, one)| Some((*key, one.report.clone()?))).collect();
-        if journal.version() >= LINKS_FROM && !reports.is_empty() {
+        if !reports.is_empty() {
             let command = ReportLinks::new(fence, (org.clone(), self.app.clone()), reports);
             let command = Extension::ReportLinks(command).into();
             self.proposer.propose(&command).await?;

@@ -4,7 +4,6 @@ use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::query;
 use peat_gateway_state::record::MeshAccess;
 use peat_gateway_state::space::{ReadError, Reader};
-use peat_gateway_state::version_gates::ACCESS_FROM;
 
 use crate::advice::Advice;
 
@@ -50,15 +49,13 @@ pub(crate) struct Candidate<'a> {
     pub is_connected: bool,
 }
 
-/// Checks a key against a formation's committed certificates, at the given cluster version and time
-/// (Unix ms).
+/// Checks a key against a formation's committed certificates, at the given time (Unix ms).
 pub(crate) fn check(
     reader: &dyn Reader,
     org: &OrgId,
     app: &AppId,
     own: &PublicKey,
     candidate: Candidate<'_>,
-    version: u16,
     now_ms: u64,
 ) -> Result<AdmissionStatus, ReadError> {
     let Candidate { key, is_connected } = candidate;
@@ -94,8 +91,6 @@ pub(crate) fn check(
     let settings = query::formation(reader, org, app)?.map(|found| found.enrollment_settings());
     let access = settings.and_then(|settings| settings.mesh_access);
     let is_required = match access {
-        // Older cluster versions admit by the formation secret alone.
-        None if version < ACCESS_FROM => false,
         Some(MeshAccess::Secret) => false,
         Some(MeshAccess::Certified) => true,
         Some(MeshAccess::Automatic) | None

@@ -15,7 +15,6 @@ use peat_gateway_state::command::{CheckpointDocument, CompactDocument};
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
 use peat_gateway_state::query::{self, DocumentContent};
 use peat_gateway_state::record::Document;
-use peat_gateway_state::version_gates::CHECKPOINTS_FROM;
 use peat_gateway_state::{Command, Reader};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -150,11 +149,9 @@ impl Compactor {
         if let Some(until) = self.paused_until.take() {
             sleep_until(until).await;
         }
-        let can_checkpoint = proposer.journal.version() >= CHECKPOINTS_FROM;
         let checked_base = self.not_materialized.get(target).copied();
-        let rewrite = read(proposer, target, move |view, target| {
-            prepare(view, target, can_checkpoint, checked_base)
-        });
+        let rewrite =
+            read(proposer, target, move |view, target| prepare(view, target, checked_base));
         let base_sequence = match rewrite.await? {
             Rewrite::NotDue => return Ok(()),
             Rewrite::Checkpoint(checkpoint) => {
@@ -178,9 +175,7 @@ impl Compactor {
         if self.not_materialized.len() >= COUNTED_MAX {
             self.not_materialized.clear();
         }
-        if can_checkpoint {
-            self.not_materialized.insert(target.clone(), base_sequence);
-        }
+        self.not_materialized.insert(target.clone(), base_sequence);
         Ok(())
     }
 }
@@ -229,7 +224,6 @@ pub(crate) async fn checkpoint_now<J: Journal>(
 fn prepare(
     view: &dyn Reader,
     target: &Target,
-    can_checkpoint: bool,
     checked_base: Option<u64>,
 ) -> Result<Rewrite, MaintenanceError> {
     let record = query::document(view, &target.org, &target.app, &target.document)?;
@@ -247,23 +241,22 @@ fn prepare(
     let new_bytes: usize = rows(&content).map(<[u8]>::len).sum();
     let is_due = (content.changes.len() > CHANGES_MAX || new_bytes > CHANGE_BYTES_MAX)
         && content.base.len() <= new_bytes.saturating_mul(REWRITE_RATIO_MAX);
-    let may_materialize = can_checkpoint
-        && checked_base != Some(record.base_sequence)
-        && may_be_long(&content, new_bytes);
+    let may_materialize =
+        checked_base != Some(record.base_sequence) && may_be_long(&content, new_bytes);
     if !is_due && !may_materialize {
         return Ok(Rewrite::NotDue);
     }
-    let mut loaded = None;
-    if can_checkpoint {
-        match State::load(&content.base, rows(&content))? {
-            State::Automerge(document) => loaded = Some(*document),
-            State::Materialized(state) => match checkpoint_of(&record, &state) {
-                Ok(checkpoint) => return Ok(Rewrite::Checkpoint(checkpoint)),
-                // A saved form keeps changes that lack a dependency, and a checkpoint can't.
-                Err(error) => error.log(target, "checkpoint document"),
-            },
-        }
-    }
+    let loaded = match State::load(&content.base, rows(&content))? {
+        State::Automerge(document) => Some(*document),
+        State::Materialized(state) => match checkpoint_of(&record, &state) {
+            Ok(checkpoint) => return Ok(Rewrite::Checkpoint(checkpoint)),
+            // A saved form keeps changes that lack a dependency, and a checkpoint can't.
+            Err(error) => {
+                error.log(target, "checkpoint document");
+                None
+            }
+        },
+    };
     if !is_due {
         return Ok(Rewrite::NotMaterialized { base_sequence: record.base_sequence });
     }

@@ -41,10 +41,6 @@ impl Journal for LeaderJournal {
         self.work.actor()
     }
 
-    fn version(&self) -> u16 {
-        self.work.handle.cluster_version()
-    }
-
     fn retention_time(&self) -> u64 {
         self.work.handle.retention_time()
     }
@@ -84,7 +80,6 @@ impl Journal for LeaderJournal {
             app,
             own,
             admission_status::Candidate { key, is_connected },
-            self.version(),
             expiry_time(&view)?,
         )
     }

@@ -37,9 +37,6 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
     /// Returns the actor that the audit log records for the observer's commands.
     fn actor(&self) -> Actor;
 
-    /// Returns the cluster version.
-    fn version(&self) -> u16;
-
     /// Returns the Unix time in ms by which documents and their history expire. It stands still after a jump of the clock.
     fn retention_time(&self) -> u64;
 

@@ -21,7 +21,6 @@ use peat_gateway_state::command::{
 };
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::version_gates::IDENTITY_FROM;
 use peat_gateway_state::{Command, Outcome, Rejection, codec};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -268,7 +267,6 @@ impl<J: Journal> Pipeline<J> {
     /// Proposes items as one command, retrying while the cluster can't accept it.
     async fn propose(&self, items: &[&Item]) -> Result<Result<(), Rejection>, RestartRequired> {
         let mut batches: Vec<DocumentBatch> = Vec::new();
-        let includes_senders = self.proposer.journal.version() >= IDENTITY_FROM;
         for item in items {
             let mut events = Vec::with_capacity(item.events.len());
             for event in &item.events {
@@ -277,7 +275,7 @@ impl<J: Journal> Pipeline<J> {
                     Err(rejection) => return Ok(Err(rejection)),
                 }
             }
-            let sender = item.sender.filter(|_| includes_senders);
+            let sender = item.sender;
             match batches.last_mut() {
                 Some(last)
                     if last.app_id == item.app

@@ -35,7 +35,6 @@ use peat_gateway_state::command::{EventBody, NewEvent};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::record::DeletionReason;
 use peat_gateway_state::space::ReadError;
-use peat_gateway_state::version_gates::PEAT_NODE_FROM;
 
 use crate::device::timing::SPREAD_TIME;
 use crate::device::{Devices, Effect, Handling, Index, Mention, Pending, Sample};
@@ -347,7 +346,7 @@ impl<J: Journal> Observation<J> {
         let needs_images = keeps_versions || self.store.needs_images()?;
         // Automerge may panic on untrusted input, and a half-changed replica must be dropped.
         let result = catch_unwind(AssertUnwindSafe(|| {
-            replica.begin_message(self.store.aging(), self.output.committed());
+            replica.begin_message(self.store.aging, self.output.committed());
             replica.record_images(needs_images);
             let is_kept = work(self, &mut replica)?;
             self.apply_soft_deletion(document, &mut replica);
@@ -382,7 +381,7 @@ impl<J: Journal> Observation<J> {
         if stored.is_some() {
             self.metrics.memory.record_load();
         }
-        match chunks::catch_panic(|| Replica::load(stored, self.store.aging())) {
+        match chunks::catch_panic(|| Replica::load(stored, self.store.aging)) {
             Ok(replica) => Ok(Some(replica)),
             Err(error) => {
                 self.hold(document, &error.to_string());
@@ -456,11 +455,7 @@ impl<J: Journal> Observation<J> {
         }
         self.reviews.record_events(document, replica, self.now.unix_ms);
         let too_deep = self.update_gaps(link, document, replica, &events).then_some(true);
-        if self.store.journal.version() >= PEAT_NODE_FROM {
-            events.iter_mut().for_each(|event| event.too_deep = too_deep)
-        } else {
-            events.iter_mut().for_each(|event| event.wrapping = None)
-        }
+        events.iter_mut().for_each(|event| event.too_deep = too_deep);
         for event in &mut events {
             match event.body {
                 EventBody::Versions { .. } if replica.is_deleted() => {

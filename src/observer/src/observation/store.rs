@@ -8,7 +8,6 @@ use peat_gateway_state::query;
 use peat_gateway_state::query::erased_document;
 use peat_gateway_state::record::{DeletionReason, Document, ErasedDocument, EventKind, event_id};
 use peat_gateway_state::space::ReadError;
-use peat_gateway_state::version_gates::CHECKPOINTS_FROM;
 
 use crate::document::aging::Aging;
 use crate::document::event;
@@ -173,11 +172,6 @@ impl<J: Journal> Store<J> {
         let id = event_id(&self.org, &self.app, document, EventKind::Tombstone, &hash);
         Ok((!query::has_event(&*self.journal.view(), (&self.org, &self.app), document, &id)?)
             .then_some(id))
-    }
-
-    /// Returns when documents are materialized; `None` while a node of an earlier release may have to read them.
-    pub(super) fn aging(&self) -> Option<Aging> {
-        (self.journal.version() >= CHECKPOINTS_FROM).then_some(self.aging)
     }
 
     /// Loads the replaced hashes into a replica that lacks them, if there are few.

@@ -208,10 +208,6 @@ impl Journal for FakeJournal {
         }
     }
 
-    fn version(&self) -> u16 {
-        VERSION
-    }
-
     fn retention_time(&self) -> u64 {
         unix_ms()
     }

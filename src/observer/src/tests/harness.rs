@@ -135,7 +135,7 @@ impl Harness {
 
 /// Returns the JSON of a stored document.
 pub(super) fn stored_json(stored: &StoredDocument) -> Value {
-    Replica::load(Some(stored.clone()), Some(Aging::default())).unwrap().state().to_json()
+    Replica::load(Some(stored.clone()), Aging::default()).unwrap().state().to_json()
 }
 
 /// Returns a document with `edits` changes.

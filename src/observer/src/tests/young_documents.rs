@@ -38,7 +38,7 @@ fn a_long_text_is_kept_in_automerge() {
     let text = document.put_object(ROOT, "text", ObjType::Text).unwrap();
     document.splice_text(&text, 0, 0, &"x".repeat(50_000)).unwrap();
     let mut replica = Replica::default();
-    replica.begin_message(Some(Aging::default()), 0);
+    replica.begin_message(Aging::default(), 0);
     assert!(replica.apply_all(document.get_changes(&[])).1.is_none());
     assert!(!replica.is_materialized());
 }

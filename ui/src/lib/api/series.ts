@@ -26,10 +26,7 @@ export const changeRate: Measure = (now, before) => perSecond(now.head - before.
 /** Measures the delivery rate of one sink, or of all sinks. Filtered and rejected events don't count. */
 export function deliveryRate(sinkId?: string): Measure {
   const delivered = (now: FlowPoint['sinks'][string], before: typeof now) =>
-    now.delivered == null
-      ? // Before cluster version 8, deliveries aren't counted, so this estimate includes filtered events.
-        now.acknowledged - now.dead_letters - (before.acknowledged - before.dead_letters)
-      : now.delivered - (before.delivered ?? 0);
+    (now.delivered ?? 0) - (before.delivered ?? 0);
   return (now, before) =>
     sumOf(
       Object.keys(now.sinks).filter((id) => id in before.sinks && id === (sinkId ?? id)),

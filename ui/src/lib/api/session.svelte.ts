@@ -65,12 +65,6 @@ class Session {
   async signOut(everywhere: boolean) {
     const options = { body: { everywhere } };
     const result = await send('post', '/session/logout', {}, options)
-      .catch(async (problem: Problem) => {
-        // Nodes of earlier releases have only this route.
-        if (problem.status !== 404 && problem.status !== 405) throw problem;
-        await send('delete', '/session', {}, options);
-        return undefined;
-      })
       .catch((problem: Problem) => {
         // A retry finds the session already gone, which is the intended result.
         if (problem.status !== 401) throw problem;

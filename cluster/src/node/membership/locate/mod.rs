@@ -137,7 +137,7 @@ impl Locator<'_> {
             self.state.search.has_passed_copy_check() && self.core.leader_age().is_some();
         let is_newcomer = self.has_moved(recorded) && !is_accepted;
         if is_newcomer && let Some(reason) = self.evidence_of_copy(&survey, &listed) {
-            self.announcer.exit.handle_duplicate(reason);
+            self.announcer.exit.fail(reason);
             return Err(Rejected);
         }
         let mut recipients = self.update_routes(&survey);

@@ -11,7 +11,6 @@ use peat_gateway_identity as identity;
 use peat_gateway_identity::certificate::{Checker, CrlStore, ImportedCrl};
 use peat_gateway_state::command::PutProvider;
 use peat_gateway_state::ids::ScopedId;
-use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::PROVIDER_SETTINGS_BYTES_MAX;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -21,9 +20,6 @@ use crate::providers::manage::provider_name;
 use crate::providers::verifier::CredentialVerifier;
 use crate::providers::{Definition, Protocol, Providers, StoredProvider, no_provider};
 use crate::{Call, Error, Kind, Reply};
-
-/// The first cluster version in which providers refer to imported CRLs.
-const IMPORTS_FROM: u16 = 8;
 /// An upload that delivers nothing for this long fails.
 const UPLOAD_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum duration of an upload, after which it fails.
@@ -54,7 +50,6 @@ impl Providers {
             self.read_for_update(call, &name).await?.ok_or_else(|| no_provider(id))?.record;
         let provider = self.cache.of(record)?;
         let checker = self.certificate_checker(&provider).await?;
-        self.check_imports_enabled()?;
         let (sender, chunks) = mpsc::channel(4);
         let (uploaded, lists) =
             tokio::join!(upload(&mut body, sender), checker.import_crls(chunks, unix_ms()));
@@ -140,7 +135,6 @@ impl Providers {
             }
             _ => return Ok(None),
         };
-        self.check_imports_enabled()?;
         let verifier = CredentialVerifier::new(self, name, &definition.protocol, None)?;
         let checker: &Checker = verifier.certificate()?;
         let (sender, chunks) = mpsc::channel(1);
@@ -166,18 +160,6 @@ impl Providers {
             super::peers::copy_index(&store, list, read).await.map_err(Error::internal)?;
         }
         Ok(())
-    }
-
-    fn check_imports_enabled(&self) -> Result<(), Error> {
-        let version = self.store.cluster_version();
-        if version >= IMPORTS_FROM {
-            return Ok(());
-        }
-        let detail = format!(
-            "importing CRLs requires cluster version {IMPORTS_FROM}, but the cluster is at {version}: upgrade all \
-             nodes, then run `cluster upgrade`"
-        );
-        Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail))
     }
 }
 

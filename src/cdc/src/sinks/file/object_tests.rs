@@ -62,7 +62,6 @@ impl Shared {
 
     fn start(&self, rotate_ms: u64) -> (Arc<MemoryJournal>, Run) {
         let journal = Arc::new(MemoryJournal::new());
-        journal.state.lock().unwrap().supports_dead_letters = true;
         let sink = journal.put_sink(SinkKind::File { name: "events".into() }, true, 1);
         let run =
             Run::with_policy(&journal, &sink, self.partitions(rotate_ms), RetryPolicy::default());

@@ -14,7 +14,6 @@ use peat_gateway_state::record::{
     Coverage, Cursor, DeadLetter, DeadLetterState, Decoding, EventKind, JournalEvent, Relocation,
     Sink, SinkFilter, SinkHistory, SinkKind, Uptime, event_id,
 };
-use peat_gateway_state::version_gates::COVERAGE_FROM;
 use peat_gateway_state::{ReadError, Reader, Rejection, RejectionKind};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
@@ -249,16 +248,12 @@ impl Journal for MemoryJournal {
         false
     }
 
-    fn supports_dead_letters(&self) -> Result<bool, ReadError> {
-        Ok(self.state.lock().unwrap().supports_dead_letters)
-    }
-
     fn join_group_commit(&self) -> tokio::time::Instant {
         tokio::time::Instant::now()
     }
 
     fn version(&self) -> u16 {
-        COVERAGE_FROM
+        peat_gateway_state::VERSION
     }
 
     fn is_current(&self, sink: &Sink) -> Result<bool, ReadError> {

@@ -23,8 +23,6 @@ pub(crate) struct State {
     pub(crate) credentials: Option<Vec<u8>>,
     /// The sequences that destinations acknowledged; `None` if the test doesn't record them.
     pub(crate) acknowledged: Option<BTreeSet<u64>>,
-    /// Whether failed events can be dead-lettered.
-    pub(crate) supports_dead_letters: bool,
     /// The dead letters, each with its event.
     pub(crate) dead_letters: BTreeMap<u64, (DeadLetter, JournaledEvent)>,
     pub(crate) retention_ms: u64,

@@ -289,9 +289,6 @@ fn update<'s>(declared: &'s Declared, stored: &'s Stored, update_secrets: bool) 
     let resource = &declared.resource;
     let mut fields = differences(&stored.resource.fields(), &resource.fields());
     fields.retain(|change| !(change.to.is_null() && resource.keeps_omitted(&change.field)));
-    if stored.resource.has_unlisted_credentials() {
-        fields.retain(|change| !change.field.starts_with(CREDENTIALS_PREFIX));
-    }
     // The gateway omits this field if it is false.
     fields.retain(|change| {
         !(change.field == "enrollment.adopts_certificates"

@@ -117,11 +117,10 @@ pub(super) fn unavailable(cause: impl std::fmt::Display) -> Error {
 pub(super) async fn seal(
     content: &Content,
     keyring: &Keyring,
-    cluster_version: u16,
     seal_domain: [u8; 16],
     key: &ed25519::KeyPair,
 ) -> Result<Vec<u8>, Error> {
-    let generated = Header::generate(cluster_version, keyring, seal_domain).await;
+    let generated = Header::generate(keyring, seal_domain).await;
     let (header, stream_key) = generated.map_err(unavailable)?;
     let encoded = codec::encode(content);
     let mut sealed = Vec::new();
@@ -206,8 +205,7 @@ mod tests {
             [1, 2].map(|byte| Keyring::local(Kek::from_bytes(&[byte; 32])));
         let [key, other_key] = [3, 4].map(|byte| ed25519::KeyPair::from_seed(&[byte; 32]));
         let content = Content { cluster_id: *b"readable-cluster", ..Content::default() };
-        let sealed =
-            seal(&content, &keyring, peat_gateway_state::VERSION, [5; 16], &key).await.unwrap();
+        let sealed = seal(&content, &keyring, [5; 16], &key).await.unwrap();
         assert!(!sealed.windows(8).any(|window| window == b"readable"));
         assert_eq!(open(&sealed, &keyring, Some(&key)).await.unwrap().unwrap(), content);
         assert!(open(&sealed, &other_keyring, Some(&key)).await.unwrap().is_err());

@@ -8,8 +8,7 @@ use std::sync::{Arc, OnceLock};
 use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_state::command::ChangeRecovery;
 use peat_gateway_state::query::REQUIRE_FIPS;
-use peat_gateway_state::record::{RecoveryFact, RecoveryLog as Content, RecoveryRecord, Sighting};
-use peat_gateway_state::version_gates::{APPROVED_FORMS_FROM, LINEAGE_FROM, RECOVERY_LOG_FROM};
+use peat_gateway_state::record::{RecoveryLog as Content, Sighting};
 use peat_gateway_state::{Actor, Envelope, Reader, query};
 
 use super::lineage::ClusterId;
@@ -147,28 +146,20 @@ impl Replayer {
         purpose: Purpose<'_>,
     ) -> Result<Option<Diagnosis>, Error> {
         if let Purpose::Release { actor, .. } = purpose {
-            self.adopt(expected, plan, actor).await?;
+            self.adopt(plan, actor).await?;
         }
         let store = self.store();
         let mut failure = None;
         // This comes first, so that the keys of the replayed rotations don't count as older than the requirement.
         if plan.lacks_fips_requirement {
-            if expected.version < APPROVED_FORMS_FROM {
-                return Ok(Some(too_old(expected)));
-            }
             require_fips(&self.checkpoints).await?;
         }
         for &(record, source) in &plan.records {
             let snapshot = store.read_local().await?;
-            let index = snapshot.index();
             if !is_missing(snapshot.reader(), record, source)? {
                 continue;
             }
             drop(snapshot);
-            if !can_apply(record, expected.version, index) {
-                failure = Some(too_old(expected));
-                continue;
-            }
             let change = ChangeRecovery::Replay(Box::new(record.for_version(expected.version)));
             match propose(store, store.node_actor(), change).await {
                 Err(error) if matches!(error.kind, Kind::Unavailable | Kind::UnknownOutcome) => {
@@ -186,16 +177,9 @@ impl Replayer {
     }
 
     /// Makes the replayed clusters predecessors. Before the release, a replacement could still turn out to be a rehearsal.
-    async fn adopt(
-        &self,
-        expected: &Expectation,
-        plan: &Plan<'_>,
-        actor: &Actor,
-    ) -> Result<(), Error> {
-        if expected.version >= LINEAGE_FROM {
-            for id in &plan.adopted {
-                propose(self.store(), actor.clone(), ChangeRecovery::AddPredecessor(*id)).await?;
-            }
+    async fn adopt(&self, plan: &Plan<'_>, actor: &Actor) -> Result<(), Error> {
+        for id in &plan.adopted {
+            propose(self.store(), actor.clone(), ChangeRecovery::AddPredecessor(*id)).await?;
         }
         Ok(())
     }
@@ -207,12 +191,12 @@ impl Replayer {
         plan: &Plan<'_>,
         read_to: u64,
     ) -> Result<(), Error> {
-        if expected.version < RECOVERY_LOG_FROM || !expected.is_news(read_to) {
+        if !expected.is_news(read_to) {
             return Ok(());
         }
         let actor = self.store().node_actor();
         if expected.state.releases {
-            self.adopt(expected, plan, &actor).await?;
+            self.adopt(plan, &actor).await?;
         }
         propose(self.store(), actor, ChangeRecovery::FinishReplay(read_to)).await
     }
@@ -222,12 +206,6 @@ async fn require_fips(Checkpoints { store, keyring, .. }: &Checkpoints) -> Resul
     let changes = [(REQUIRE_FIPS.to_owned(), Some(true.to_string()))].into();
     let command = Keys::new(store.clone(), keyring.clone()).security_command(changes).await?;
     store.propose_envelope(&Envelope::new(store.node_actor(), command)).await.map(drop)
-}
-
-fn too_old(expected: &Expectation) -> Diagnosis {
-    let cause = "the recovery log has changes that this cluster lacks, and can't replay at its cluster version";
-    let remedy = if expected.is_held { "release" } else { "upgrade" };
-    Diagnosis::new(cause, format!("run `peat-gateway cluster {remedy}`"))
 }
 
 fn retain_missing(
@@ -246,18 +224,6 @@ fn retain_missing(
         }
     }
     Ok(())
-}
-
-/// Before version 11, `apply` stores a record's log indexes unchanged, so they must not be beyond the cluster's `index`.
-fn can_apply(record: &RecoveryRecord, version: u16, index: u64) -> bool {
-    let is_ahead = match &record.fact {
-        RecoveryFact::Rotation(rotation, ..) => rotation.index > index,
-        RecoveryFact::Reissue(certificate) => certificate.serial > index,
-        RecoveryFact::Revocation(_) | RecoveryFact::RevokedNode(_) | RecoveryFact::Erasure(..) => {
-            false
-        }
-    };
-    version >= LINEAGE_FROM || (version >= RECOVERY_LOG_FROM && !is_ahead)
 }
 
 /// Returns what the writer needs to know about its destination.

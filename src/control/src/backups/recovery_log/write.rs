@@ -10,7 +10,6 @@ use peat_gateway_state::query::{
     is_held, lacks_record, recovery_destinations, recovery_records, requires_fips, restore_state,
 };
 use peat_gateway_state::record::{RecoveryFact, RecoveryLog as Content, RecoveryRecord, Sighting};
-use peat_gateway_state::version_gates::RECOVERY_LOG_FROM;
 use peat_gateway_state::{Reader, query};
 
 use super::file::{self, Horizon, REWRITE_INTERVAL_MS};
@@ -92,7 +91,7 @@ impl Writer {
     pub(super) async fn write(&mut self, found: &Destination) -> Result<(), Error> {
         let store = self.checkpoints.store.clone();
         let settings = query::settings(store.read_local().await?.reader())?;
-        let Some(settings) = settings.filter(|one| one.version >= RECOVERY_LOG_FROM) else {
+        let Some(settings) = settings else {
             return Ok(());
         };
         let keys = self.keys(store.read_local().await?.reader())?;
@@ -122,8 +121,7 @@ impl Writer {
         let key = self.checkpoints.signing_key().await?;
         let key = key.ok_or_else(|| file::unavailable("the cluster has no signing key yet"))?;
         let keyring = &self.checkpoints.keyring;
-        let sealed =
-            file::seal(&content, keyring, settings.version, settings.seal_domain, &key).await?;
+        let sealed = file::seal(&content, keyring, settings.seal_domain, &key).await?;
         self.store(name.clone(), sealed).await?;
         let version = self.find(&name).await?.map(|stored| stored.version);
         self.written = Some(Written { name, version, content, keys });

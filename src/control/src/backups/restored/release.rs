@@ -5,7 +5,6 @@ use peat_gateway_api_types::query::ReleaseQuery;
 use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_state::command::{ChangeRecovery, Extension, UpdateSettings};
 use peat_gateway_state::query::{is_held, restore_state};
-use peat_gateway_state::version_gates::RELEASE_FROM;
 use peat_gateway_state::{Command, VERSION};
 
 use super::Restore;
@@ -79,10 +78,9 @@ impl Restore {
         Ok(Reply { value: view, index: snapshot.index() })
     }
 
-    /// The backup may be of an older cluster, whose nodes are not part of this one. Relearning needs this version.
+    /// The backup may be of an older cluster, whose nodes are not part of this one.
     fn needs_upgrade(&self, is_held: bool) -> bool {
-        let version = self.store.cluster_version();
-        version < RELEASE_FROM || (is_held && version < VERSION)
+        is_held && self.store.cluster_version() < VERSION
     }
 
     /// Audits a forced release, unless nothing needs the force.

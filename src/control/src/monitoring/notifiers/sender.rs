@@ -12,7 +12,6 @@ use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{Extension, NotifierUpdate, ReportNotifier};
 use peat_gateway_state::query;
 use peat_gateway_state::record::{NotifiedProblem, Notifier};
-use peat_gateway_state::version_gates::PROBLEM_ENDINGS_FROM;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -75,17 +74,16 @@ impl Notifiers {
         if has_platform {
             entries.extend(problems::of_members(&self.nodes, registry).await?);
         }
-        let has_links = self.store.cluster_version() >= PROBLEM_ENDINGS_FROM;
         let mut collected = BTreeMap::<_, Vec<_>>::new();
         for entry in entries.into_iter().filter(|entry| entry.details.quiet_until <= unix_ms()) {
-            let problem = notified(entry, has_links.then_some(&self.public_url));
+            let problem = notified(entry, &self.public_url);
             collected.entry(problem.org_id.clone()).or_default().push(problem);
         }
         Ok(Arc::new(collected))
     }
 }
 
-fn notified(Entry { view, details }: Entry, public_url: Option<&str>) -> NotifiedProblem {
+fn notified(Entry { view, details }: Entry, public_url: &str) -> NotifiedProblem {
     let cut = |mut text: String| {
         text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
         text
@@ -97,7 +95,7 @@ fn notified(Entry { view, details }: Entry, public_url: Option<&str>) -> Notifie
     notified.since = view.since;
     notified.subject = cut(view.subject);
     notified.message = cut(view.message);
-    notified.link = public_url.map(|url| cut(format!("{url}{}", view.link)));
+    notified.link = Some(cut(format!("{public_url}{}", view.link)));
     notified.ending = details.ending.map(str::to_owned);
     notified
 }
@@ -138,8 +136,6 @@ impl Sender {
             Some(_) => collected.get(&owner).into_iter().flatten().collect(),
             None => collected.values().flatten().collect(),
         };
-        self.tracker.reports_endings =
-            self.resource.store.cluster_version() >= PROBLEM_ENDINGS_FROM;
         if let Some(open) = self.tracker.observe(&self.notifier, &current, unix_ms()) {
             self.report(NotifierUpdate::Queue(open)).await?;
         }

@@ -22,8 +22,6 @@ struct Identity {
 
 /// What one leader has seen of a notifier's problems. All times are Unix ms.
 pub(super) struct Tracker {
-    /// Whether messages can say how a problem ended. Otherwise, one that ends without a fix stays open.
-    pub(super) reports_endings: bool,
     leading_since: u64,
     /// When each problem that isn't open yet appeared.
     appeared: BTreeMap<Identity, u64>,
@@ -36,7 +34,6 @@ pub(super) struct Tracker {
 impl Tracker {
     pub(super) fn new(leading_since: u64) -> Self {
         Self {
-            reports_endings: true,
             leading_since,
             appeared: BTreeMap::new(),
             disappeared: BTreeMap::new(),
@@ -85,7 +82,6 @@ impl Tracker {
             let mut problem = problem.clone();
             match ending(&problem) {
                 _ if now < gone_at + delay_ms || is_unsettled => open.push(problem),
-                Some(_) if !self.reports_endings => open.push(problem),
                 how @ Some(_) => {
                     problem.ending = how;
                     ended.push(problem);

@@ -18,7 +18,6 @@ use peat_gateway_state::command::ImportAudit;
 use peat_gateway_state::ids::{OrgId, ScopedId, SinkId, TokenId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{AdmissionRule, ImportKey, ImportSource, Provider};
-use peat_gateway_state::version_gates::IMPORT_FROM;
 use peat_gateway_state::{Command, EntryPosition, Envelope, Outcome, Reader, apply, codec, query};
 
 use crate::access::{Operation, Resource, authorize};
@@ -79,11 +78,6 @@ impl Imports {
             let known = records.iter().map(|record| status(snapshot.reader(), &source, record));
             (known.collect::<Result<Vec<_>, _>>()?, snapshot.index())
         };
-        if self.store.cluster_version() < IMPORT_FROM {
-            let detail =
-                format!("an import needs cluster version {IMPORT_FROM}; finish the upgrade first");
-            return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
-        }
         let mut results: Vec<_> = known.into_iter().map(result).collect();
         let steps = Box::pin(self.prepare(call, &source, records, &mut results)).await?;
         if dry_run {

@@ -29,7 +29,7 @@ fn failures_that_every_node_has_move_nothing() {
     for seed in SEEDS {
         let mut rng = Rng::with_seed(seed);
         let mut world = World::faulty(&mut rng, true);
-        world.released = world.nodes.iter().copied().filter(|_| rng.u8(..4) == 0).collect();
+        world.silent = world.nodes.iter().copied().filter(|_| rng.u8(..4) == 0).collect();
         assert_eq!(world.successor(FIRST), None, "seed {seed}");
     }
 }
@@ -41,7 +41,7 @@ fn check_transfers(world: &World, seed: u64) -> usize {
     while let Some(next) = world.successor(leader) {
         assert!(world.working(leader).is_subset(&world.working(next)), "seed {seed}: a loss");
         assert!(!leaders.contains(&next), "seed {seed}: {leaders:?} and back to {next}");
-        assert!(!world.released.contains(&next), "seed {seed}: no evidence from {next}");
+        assert!(!world.silent.contains(&next), "seed {seed}: no evidence from {next}");
         leaders.push(next);
         leader = next;
     }
@@ -58,20 +58,15 @@ fn no_transfer_loses_a_device_or_a_sink_or_returns_to_an_earlier_leader() {
 }
 
 #[test]
-fn nor_does_a_transfer_in_a_cluster_that_includes_the_last_release() {
-    let mut from_released = 0;
-    for seed in 0..3 * SEEDS.end {
+fn nor_does_a_transfer_in_a_cluster_with_silent_nodes() {
+    let mut transfers = 0;
+    for seed in SEEDS {
         let mut rng = Rng::with_seed(seed);
         let mut world = World::faulty(&mut rng, false);
-        world.released = world.nodes.iter().copied().filter(|_| rng.bool()).collect();
-        // That release doesn't mention a formation that has never had a device.
-        let has_devices = |formation| world.targets.contains_key(&device(formation, 0));
-        let unused: Vec<_> = (0..3).filter(|one| !has_devices(*one)).map(endpoint).collect();
-        world.targets.retain(|target, _| !unused.contains(target));
-        let transfers = check_transfers(&world, seed);
-        from_released += usize::from(transfers > 0 && world.released.contains(&FIRST));
+        world.silent = world.nodes.iter().copied().filter(|_| rng.bool()).collect();
+        transfers += check_transfers(&world, seed);
     }
-    assert!(from_released > 10, "only {from_released} transfers were checked");
+    assert!(transfers > 10, "only {transfers} transfers were checked");
 }
 
 #[test]

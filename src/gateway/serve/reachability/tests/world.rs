@@ -7,7 +7,6 @@ use fastrand::Rng;
 use futures_util::FutureExt;
 use peat_gateway_state::ids::NodeId;
 
-use super::super::released;
 use super::super::rule::{Evidence, Target};
 use super::super::search::{BATCH_TARGETS_MAX, Cluster, Duty, Report, Search, Status, Transfer};
 
@@ -34,8 +33,8 @@ pub(super) struct World {
     pub nodes: Vec<NodeId>,
     /// Sinks, endpoints and devices.
     pub targets: BTreeMap<Target, Facts>,
-    /// The nodes that run the last release.
-    pub released: BTreeSet<NodeId>,
+    /// The nodes that don't respond to a leader's queries.
+    pub silent: BTreeSet<NodeId>,
     pub yielded: BTreeSet<NodeId>,
     /// Every target that a node has examined.
     pub examined: RefCell<Vec<Target>>,
@@ -178,43 +177,9 @@ impl World {
         (0..TICKS).find_map(|_| self.tick(leader, &mut search))
     }
 
-    /// Returns the node that leads after `leader`, with the rule of its release.
+    /// Returns the node that leads after `leader`.
     pub(super) fn successor(&self, leader: NodeId) -> Option<NodeId> {
-        if !self.released.contains(&leader) {
-            return self.transfer(leader, false).map(|transfer| transfer.to);
-        }
-        let mut upgraded = self.nodes.iter().copied().filter(|node| !self.released.contains(node));
-        upgraded.find(|node| self.wins_by_probes(*node, leader))
-    }
-
-    /// The last release's rule: a follower reaches all that the leader's probes do, and one more failing target.
-    fn wins_by_probes(&self, node: NodeId, leader: NodeId) -> bool {
-        let mut has_gain = false;
-        for Duty { target, status } in self.duties(leader) {
-            let mut required = Vec::new();
-            let queried = match target.clone() {
-                Target::Endpoint { org, app } => {
-                    let devices = self.devices(Some(&target));
-                    if devices.is_empty() {
-                        continue;
-                    }
-                    required
-                        .extend(devices.into_iter().filter(|one| self.works(leader, one)).cloned());
-                    required.push(target);
-                    Target::Fleet { org, app }
-                }
-                Target::Sink { .. } => target,
-                Target::Fleet { .. } | Target::Device { .. } => continue,
-            };
-            let is_failing = status == Status::Failing || required.len() == 1;
-            let own = self.evidence(leader, &queried) == Evidence::Passed;
-            let evidence = [self.evidence(node, &queried)];
-            match released::offer(&evidence, &[true], &self.examine(node, &required)).as_deref() {
-                Some([theirs]) if *theirs || !own => has_gain |= is_failing && *theirs && !own,
-                _ => return false,
-            }
-        }
-        has_gain
+        self.transfer(leader, false).map(|transfer| transfer.to)
     }
 }
 
@@ -237,7 +202,7 @@ impl Cluster for Led<'_> {
     }
 
     async fn examine_follower(&self, node: NodeId, targets: &[Target]) -> Option<Report> {
-        if self.world.released.contains(&node) {
+        if self.world.silent.contains(&node) {
             return None;
         }
         let has_yielded = self.world.yielded.contains(&node);

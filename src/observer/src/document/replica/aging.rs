@@ -48,12 +48,11 @@ pub(super) enum Trimmed {
 }
 
 impl Replica {
-    /// Prepares for a message, and releases the hashes that the committed state can provide. `aging` is `None` if
-    /// the cluster version doesn't allow materialized documents.
-    pub(crate) fn begin_message(&mut self, aging: Option<Aging>, committed: u64) {
-        self.aging = aging;
+    /// Prepares for a message, and releases the hashes that the committed state can provide.
+    pub(crate) fn begin_message(&mut self, aging: Aging, committed: u64) {
+        self.aging = Some(aging);
         self.materialize_if_old();
-        if let Some(aging) = aging.filter(|_| self.is_materialized() && !self.is_short()) {
+        if self.is_materialized() && !self.is_short() {
             self.held.shrink(
                 aging.window_changes,
                 &self.state.heads(),

@@ -94,22 +94,17 @@ impl Replica {
     }
 
     /// Merges a later or concurrent version of the same history and returns its event. `hash` is the event's
-    /// change hash. `may_extend` is set if the cluster accepts an event with only the new changes.
+    /// change hash.
     ///
     /// # Errors
     /// The version is invalid or too large; the replica must be rebuilt.
-    pub(crate) fn merge(
-        &mut self,
-        version: Version,
-        hash: Hash32,
-        may_extend: bool,
-    ) -> Result<NewEvent, ApplyError> {
+    pub(crate) fn merge(&mut self, version: Version, hash: Hash32) -> Result<NewEvent, ApplyError> {
         if self.is_new() {
             return self.replace(version, hash);
         }
         let added = version.missing_changes(|hash| self.holds(hash));
         // If there are many new changes, a snapshot is smaller, because they share its columns.
-        let is_extension = may_extend && chunks::total_bytes(&added) < self.bytes;
+        let is_extension = chunks::total_bytes(&added) < self.bytes;
         if !is_extension && self.is_contained_in(&version) {
             return self.replace(version, hash);
         }

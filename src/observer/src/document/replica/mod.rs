@@ -50,7 +50,7 @@ pub(crate) struct Replica {
     replaced: HashSet<ChangeHash>,
     replaced_hashes: ReplacedHashes,
     trimmed: Trimmed,
-    /// `None` while the document must stay in Automerge.
+    /// `None` until the first message.
     aging: Option<Aging>,
     /// The number of changes at which materializing would have taken too much memory.
     declined_at_changes: usize,
@@ -104,10 +104,7 @@ impl Replica {
     ///
     /// # Errors
     /// The stored bytes are not a valid document. Nothing is then sent or accepted for it.
-    pub(crate) fn load(
-        stored: Option<StoredDocument>,
-        aging: Option<Aging>,
-    ) -> Result<Self, ApplyError> {
+    pub(crate) fn load(stored: Option<StoredDocument>, aging: Aging) -> Result<Self, ApplyError> {
         let Some(stored) = stored else {
             return Ok(Self { replaced_hashes: ReplacedHashes::All, ..Self::default() });
         };
@@ -285,23 +282,19 @@ struct Loaded {
     actors: usize,
 }
 
-fn load_state(stored: &StoredDocument, aging: Option<Aging>) -> Result<Loaded, ApplyError> {
-    let short = aging.and_then(|aging| stored.short_history(aging.short_changes_max));
-    let version = match (short.and_then(|changes| Version::of_changes(changes, aging).ok()), aging)
-    {
-        (Some(version), _) => version,
-        (None, None) => Version::of(load_automerge(stored)?),
-        (None, Some(_)) => {
-            match State::load(&stored.base, stored.changes.iter().map(Vec::as_slice))
-                .map_err(ApplyError::invalid)?
-            {
-                State::Automerge(document) => Version::of(*document),
-                state @ State::Materialized(_) => {
-                    let held = Held::of_heads(&state.heads());
-                    return Ok(Loaded { state, held, actors: 0 });
-                }
+fn load_state(stored: &StoredDocument, aging: Aging) -> Result<Loaded, ApplyError> {
+    let short = stored.short_history(aging.short_changes_max);
+    let version = match short.and_then(|changes| Version::of_changes(changes, Some(aging)).ok()) {
+        Some(version) => version,
+        None => match State::load(&stored.base, stored.changes.iter().map(Vec::as_slice))
+            .map_err(ApplyError::invalid)?
+        {
+            State::Automerge(document) => Version::of(*document),
+            state @ State::Materialized(_) => {
+                let held = Held::of_heads(&state.heads());
+                return Ok(Loaded { state, held, actors: 0 });
             }
-        }
+        },
     };
     Ok(Loaded {
         state: version.state,
@@ -345,7 +338,7 @@ mod tests {
         for number in 0..3 {
             theirs.put(ROOT, "c", number).unwrap();
             let snapshot = Automerge::load(&theirs.save()).unwrap();
-            replica.merge(Version::of(snapshot), Hash32([0; 32]), true).unwrap();
+            replica.merge(Version::of(snapshot), Hash32([0; 32])).unwrap();
         }
         assert_eq!(replica.actors, actors + 1);
         assert_eq!(replica.held.hashes().len(), 5);
@@ -364,7 +357,7 @@ mod tests {
         assert_eq!(events.len(), 15, "the sixteenth change has a clock");
         assert!(failure.unwrap().to_string().contains("actors"));
 
-        replica.begin_message(Some(Aging::default()), 0);
+        replica.begin_message(Aging::default(), 0);
         let (events, failure) = replica.apply_all(document.get_changes(&[]));
         assert!(events.len() == 5 && failure.is_none(), "a materialized document has no clocks");
     }

@@ -30,7 +30,6 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 use peat_gateway_state::record::HistoryRetention;
-use peat_gateway_state::version_gates::CHECKPOINTS_FROM;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -75,8 +74,7 @@ pub(crate) async fn run<J: Journal>(
         tokio::select! {
             _ = ticks.tick() => {
                 let changes = *changes.borrow();
-                if journal.version() >= CHECKPOINTS_FROM
-                    && let Err(error) = schedule.refresh(&journal, changes).await
+                if let Err(error) = schedule.refresh(&journal, changes).await
                 {
                     tracing::error!(error = chain(&error), "failed to read organizations; retrying");
                 }

@@ -7,7 +7,6 @@ use peat_gateway_materialized::{self as materialized, changes_of};
 use peat_gateway_state::command::{HISTORY_ROWS_MAX, TrimHistory, TrimmedBase};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::Document;
-use peat_gateway_state::version_gates::RETENTION_FROM;
 use peat_gateway_state::{Command, Reader, query};
 
 use super::worker::Worker;
@@ -57,10 +56,8 @@ pub(super) async fn trim<J: Journal>(
 ) -> Result<(), MaintenanceError> {
     let proposer = worker.proposer.clone();
     let mut has_checkpointed = false;
-    let passes_gaps = proposer.journal.version() >= RETENTION_FROM;
     loop {
-        let step = worker
-            .read(target, move |view, target| next_step(view, target, floor, passes_gaps, split));
+        let step = worker.read(target, move |view, target| next_step(view, target, floor, split));
         let (reached, base) = match step.await? {
             Step::Done => return Ok(()),
             // A replacement has deleted the checkpoint.
@@ -104,7 +101,6 @@ fn next_step(
     view: &dyn Reader,
     target: &Target,
     floor: u64,
-    passes_gaps: bool,
     split: Split,
 ) -> Result<Step, MaintenanceError> {
     let record = target.record(view)?;
@@ -116,11 +112,6 @@ fn next_step(
     }
     let has_checkpoint = record.checkpoint.is_some() || record.is_trimmed();
     if floor >= record.base_sequence {
-        let floor = if passes_gaps {
-            floor
-        } else {
-            floor.min(record.base_sequence + HISTORY_ROWS_MAX as u64)
-        };
         return if has_checkpoint {
             fold_events(view, target, &record, floor).map(Step::Replace)
         } else {

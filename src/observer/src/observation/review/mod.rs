@@ -24,7 +24,6 @@ use peat_gateway_state::record::{
     Deletion, DeletionReason, Divergence, Document, DocumentAction, Uptime,
 };
 use peat_gateway_state::space::ReadError;
-use peat_gateway_state::version_gates::UPTIME_FROM;
 
 use super::Observation;
 use super::versions::{TOMBSTONE_CONTENT, VersionError};
@@ -154,9 +153,7 @@ impl<J: Journal> Observation<J> {
 
     /// Returns the command that stores the uptime, if that is due. A formation in which nothing can expire stores none.
     pub(crate) fn take_uptime(&mut self) -> Option<RecordUptime> {
-        if self.reviews.due().is_none() || self.store.journal.version() < UPTIME_FROM {
-            return None;
-        }
+        self.reviews.due()?;
         let uptime = self.reviews.uptime.take_record()?;
         let fence = self.store.journal.fence();
         let org_id = self.store.org.clone();

@@ -133,7 +133,7 @@ impl<J: Journal> Observation<J> {
                 return self.process_continuation(origin, replica, heads, &changes);
             }
         }
-        let version = match Version::read(payload, self.store.aging()) {
+        let version = match Version::read(payload, self.store.aging) {
             Ok(version) => version,
             Err(error) => {
                 self.reject_message(link, document, &error);

@@ -10,9 +10,8 @@ use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 use peat_gateway_state::record::{Deletion, DeletionReason};
 use peat_gateway_state::space::ReadError;
-use peat_gateway_state::version_gates::POLICIES_FROM;
 
-use super::{EXTENSIONS_VERSION, Origin, Transport, VersionError, Waited};
+use super::{Origin, Transport, VersionError, Waited};
 use crate::device::Pending;
 use crate::device::timing::{REORDER_WINDOW, SPREAD_TIME};
 use crate::document::event;
@@ -144,7 +143,7 @@ impl<J: Journal> Observation<J> {
             self.now.unix_ms
         };
         let has_content = !replica.is_deleted() && !replica.is_new();
-        if has_content && deleted_at < arrived_at && self.store.journal.version() >= POLICIES_FROM {
+        if has_content && deleted_at < arrived_at {
             let fields = self.reviews.version_fields(document);
             let order = (!fields.is_empty())
                 .then(|| replica.fields().compare_with_time(deleted_at, fields))
@@ -318,11 +317,7 @@ impl<J: Journal> Observation<J> {
         deletion: Deletion,
         deleted_by: Option<String>,
     ) {
-        let event = if self.store.journal.version() >= POLICIES_FROM {
-            NewEvent::of_deletion(hash, &deletion, deleted_by)
-        } else {
-            event::of_tombstone(hash, deleted_by.unwrap_or_default())
-        };
+        let event = NewEvent::of_deletion(hash, &deletion, deleted_by);
         // Without a tombstone, the devices still have the document, and what they have announced is still to come.
         if deletion.reason == DeletionReason::Tombstone
             || deletion.reason == DeletionReason::Ignored
@@ -410,8 +405,7 @@ impl<J: Journal> Observation<J> {
             report.gap = Gap::Certain;
         }
         // Otherwise, no device disagrees with the version.
-        report.is_held &=
-            is_tombstone && !has_tombstone && self.store.journal.version() >= POLICIES_FROM;
+        report.is_held &= is_tombstone && !has_tombstone;
         report.is_reset = self.is_reset(origin, report.order.filter(|_| is_new));
         let decision = match decide(report) {
             // The event of a deletion has no `versions`, so only the mark can show what has lost.
@@ -439,9 +433,6 @@ impl<J: Journal> Observation<J> {
         version: &Version,
     ) -> Result<bool, ReadError> {
         let Origin { link, document, .. } = origin;
-        if self.store.journal.version() < EXTENSIONS_VERSION {
-            return Ok(false);
-        }
         let mut is_recreated = true;
         // Not only the roots, which retention may have forgotten.
         for node in version.nodes().iter().rev() {

@@ -21,7 +21,6 @@ use automerge::{Change, ChangeHash};
 use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 use peat_gateway_state::record::{ALTERNATIVES_MAX, Alternative, DeletionReason, Divergence};
 use peat_gateway_state::space::ReadError;
-use peat_gateway_state::version_gates::DIVERGENCE_FROM;
 
 use super::Observation;
 use crate::document::event;
@@ -37,9 +36,6 @@ pub(super) use stale::StaleDocuments;
 #[cfg(test)]
 pub(crate) use undecided::DECISION_DELAY;
 pub(super) use undecided::UndecidedVersions;
-
-/// The first cluster version that accepts incremental snapshots and revives deleted documents.
-const EXTENSIONS_VERSION: u16 = 5;
 
 /// A device's report about a document.
 #[derive(Clone, Copy)]
@@ -256,10 +252,7 @@ impl<J: Journal> Observation<J> {
         replica: &mut Replica,
         mut branches: Vec<Alternative>,
     ) -> Result<(), VersionError> {
-        if branches.is_empty()
-            || replica.is_deleted()
-            || self.store.journal.version() < DIVERGENCE_FROM
-        {
+        if branches.is_empty() || replica.is_deleted() {
             return Ok(());
         }
         let content = Some(replica.state().content_text());
@@ -289,12 +282,11 @@ impl<J: Journal> Observation<J> {
         let heads = version.heads();
         let hash =
             event::version_hash(&heads, self.store.may_repeat(origin.document, replica, &heads)?);
-        let may_extend = self.store.journal.version() >= EXTENSIONS_VERSION;
         self.prepare_changes(origin, replica)?;
         if !version.is_materialized() {
             self.store.restore_history(origin.document, replica)?;
         }
-        let event = replica.merge(version, hash, may_extend)?;
+        let event = replica.merge(version, hash)?;
         self.enqueue(origin.link, origin.document, replica, vec![event]);
         self.move_holder(origin, replica, Position::Current, &heads)
     }

@@ -8,7 +8,6 @@ use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{Alternative, Divergence};
 use peat_gateway_state::space::ReadError;
-use peat_gateway_state::version_gates::DIVERGENCE_FROM;
 
 use super::undecided::{DECISION_DELAY, UndecidedVersion};
 use super::{Origin, Transport, VersionError, remove_holders};
@@ -74,14 +73,12 @@ impl<J: Journal> Observation<J> {
         }
         // Nothing shows whether the device was restored, or has got back a version that an old copy had replaced.
         report.is_held |= is_revert && (!report.is_live || self.is_late_copy(origin, report));
-        let can_diverge = self.store.journal.version() >= DIVERGENCE_FROM;
         let is_alternative =
             replica.versions.alternatives.iter().any(|one| one.heads == event::sorted(&heads));
         // A write that loses by a field that nobody has chosen may be the later one, from a device with a slow clock.
         let is_contested =
             is_by_default && !is_outdated && (is_alternative || (is_new && report.is_live));
         let decision = match decide(report) {
-            _ if !can_diverge => Decision::Replace,
             Decision::Ignore if is_contested => Decision::Diverge,
             decision => decision,
         };

@@ -68,7 +68,7 @@ impl Fleet {
 
     /// Returns the heads of the state that a new leader would load.
     pub(in crate::tests) fn heads(&self) -> Vec<ChangeHash> {
-        Replica::load(Some(self.stored()), Some(Aging::default())).unwrap().heads()
+        Replica::load(Some(self.stored()), Aging::default()).unwrap().heads()
     }
 
     /// Whether the formation has a gap that names the document, after the time that it takes to report one.

@@ -89,7 +89,7 @@ impl World {
         };
         let cursor = query::cursor(&*view, &org(), &sink()).unwrap().unwrap();
         let settings = Settings::read(&stored.sink_type).unwrap();
-        let mut opening = settings.located_opening(&stored, &cursor);
+        let mut opening = settings.opening(&stored, &cursor);
         let redacts = redacts(&stored);
         opening.format = Some(redacts.into());
         self.model.consumer.open(opening.destination, redacts);

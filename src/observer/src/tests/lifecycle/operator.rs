@@ -211,7 +211,13 @@ impl World {
     async fn erase(&mut self, doc: Doc) -> Verdict {
         let shown = self.site.shown(doc);
         let is_stored = !self.journaled(doc).is_empty();
-        match self.site.service.documents.erase(&call(), FORMATION, doc.key()).await {
+        match self
+            .site
+            .service
+            .documents
+            .erase(&call(), FORMATION.0, FORMATION.1, doc.key(), false)
+            .await
+        {
             Ok(_) => {
                 self.model.erase(doc, shown);
                 self.model.consumer.record_erasure(doc);

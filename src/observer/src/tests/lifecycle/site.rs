@@ -20,7 +20,7 @@ use peat_gateway_state::command::Fence;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::keys::RowKind;
 use peat_gateway_state::record::{Peer, Revocation};
-use peat_gateway_state::{Actor, Command, Outcome, ReadError, Reader, VERSION, query};
+use peat_gateway_state::{Actor, Command, Outcome, ReadError, Reader, query};
 use prometheus::Registry;
 use serde_json::Value;
 use tokio::sync::mpsc;
@@ -234,10 +234,6 @@ impl Journal for SiteJournal {
         call().actor()
     }
 
-    fn version(&self) -> u16 {
-        VERSION
-    }
-
     fn retention_time(&self) -> u64 {
         unix_ms()
     }
@@ -276,7 +272,6 @@ impl Journal for SiteJournal {
             app,
             own,
             admission_status::Candidate { key, is_connected },
-            VERSION,
             unix_ms(),
         )
     }

@@ -65,7 +65,7 @@ fn relayed_copy_gets_a_reply_only_if_the_device_could_run_out_of_messages_or_ask
 fn device_can_always_push_after_a_probe_or_a_confirmation_of_an_unchanged_document() {
     let mut device = AutoCommit::new();
     device.put(ROOT, "n", 1).unwrap();
-    let mut replica = Replica::load(None, None).unwrap();
+    let mut replica = Replica::load(None, Default::default()).unwrap();
     replica.apply_all(device.get_changes(&[]));
     let start = Instant::now();
     for is_probed in [true, false] {
