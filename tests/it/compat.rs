@@ -70,10 +70,21 @@ async fn is_unchanged(api: &Api, path: &str, expected: &Value) {
     }
 }
 
-/// Returns the responses that a fixture's build has given, by path.
+/// Writes a fixture's backup into a directory, and returns the file.
+pub fn backup_of(fixture: &Path, directory: &Path) -> PathBuf {
+    let packed = fs::File::open(fixture.join("backup.snapshot.gz")).expect("the backup");
+    let path = directory.join("backup.snapshot");
+    let mut file = fs::File::create(&path).expect("a file");
+    std::io::copy(&mut flate2::read::GzDecoder::new(packed), &mut file).expect("gzip");
+    path
+}
+
+/// Returns the responses that a fixture's build has given, by path, with the version that its data is migrated to.
 pub fn responses_of(fixture: &Path) -> Map<String, Value> {
     let responses = fs::read_to_string(fixture.join("answers.json")).expect("the responses");
-    serde_json::from_str(&responses).expect("responses by path")
+    let mut responses: Map<_, _> = serde_json::from_str(&responses).expect("responses by path");
+    responses["/cluster/settings"]["version"] = version_of(fixture).max(FLOOR_VERSION).into();
+    responses
 }
 
 /// Checks that a node still gives a fixture's responses.

@@ -232,7 +232,7 @@ fn error_codes_in(path: &Path) -> Vec<String> {
     let lines = text.lines().take_while(|line| *line != "mod tests {");
     let source: String = lines.flat_map(str::split_whitespace).collect();
     let mut openings = vec!["(Kind::", "Error::field(", "map_err(invalid_id("];
-    if path.ends_with("service/src/error.rs") {
+    if path.ends_with("service/error.rs") {
         openings.push("=>");
     } else if path.ends_with("src/membership.rs") {
         openings.push(":&str=");

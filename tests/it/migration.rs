@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use peat_gateway_state::version_gates::FLOOR_VERSION;
+use serde_json::Value;
 
 use crate::compat::{
-    clock_of, fixtures, has_everything, join_others, ready, responses_of, unpack, version_of,
+    backup_of, clock_of, fixtures, has_everything, join_others, ready, responses_of, unpack,
+    version_of,
 };
 use crate::support::cluster::{BINARY, Cluster};
 use crate::support::{self, cli, previous};
@@ -25,11 +27,22 @@ fn prepare(fixture: &Path, nodes: usize) -> Cluster {
     cluster
 }
 
-async fn is_migrated(cluster: &Cluster, fixture: &Path) {
-    let api = cluster.api(0);
-    ready(&api).await;
-    assert_eq!(api.read("/cluster").await["version"], version_of(fixture).max(FLOOR_VERSION));
-    has_everything(&api, &responses_of(fixture)).await;
+/// Checks that a restored or recovered node has a fixture's data.
+async fn has_restored(cluster: &Cluster, fixture: &Path) {
+    let mut responses = responses_of(fixture);
+    // A new cluster skips the sequences that the lost one may have used.
+    for response in responses.values_mut() {
+        let records = match response {
+            Value::Array(records) => records.as_mut_slice(),
+            record => std::slice::from_mut(record),
+        };
+        let documents = records.iter_mut().filter_map(Value::as_object_mut);
+        for document in documents.filter(|one| !one.contains_key("event_id")) {
+            document.remove("document_sequence");
+        }
+    }
+    ready(&cluster.api(0)).await;
+    has_everything(&cluster.api(0), &responses).await;
 }
 
 /// Returns the content of every file below a directory.
@@ -64,14 +77,30 @@ fn a_recovered_node_of_every_release_migrates_by_itself() {
             let confirmation = request.split_whitespace().last().unwrap();
             offline(&cluster, &fixture, &[&recover[..], &[confirmation]].concat()).json();
             cluster.start_all();
-            is_migrated(&cluster, &fixture).await;
+            has_restored(&cluster, &fixture).await;
+        }
+    });
+}
+
+#[test]
+fn a_restored_backup_of_every_version_migrates_by_itself() {
+    let _exclusive = support::exclusive();
+    support::runtime().block_on(async {
+        for fixture in fixtures() {
+            let mut cluster = prepare(&fixture, 1);
+            std::fs::remove_dir_all(&cluster.nodes[0].data).unwrap();
+            let backup = backup_of(&fixture, cluster.directory());
+            let restore = ["snapshot", "restore", cli::text(&backup), "--keep-tokens"];
+            offline(&cluster, &fixture, &restore).json();
+            cluster.start_all();
+            has_restored(&cluster, &fixture).await;
         }
     });
 }
 
 /// The last release still serves at every older version, so it stands for the builds that wrote the fixtures.
 #[test]
-fn an_older_cluster_is_migrated_only_as_a_whole_or_from_its_backup() {
+fn an_older_cluster_is_migrated_only_as_a_whole() {
     let old = match previous::binary() {
         Ok(binary) => binary,
         Err(reason) => return support::not_run("the migration of older clusters", &reason),
@@ -83,9 +112,6 @@ fn an_older_cluster_is_migrated_only_as_a_whole_or_from_its_backup() {
             cluster.nodes.iter_mut().for_each(|node| node.binary = old.clone());
             cluster.nodes[0].start();
             join_others(&mut cluster).await;
-            let backup = cluster.directory().join("backup.snapshot");
-            let url = cluster.nodes[0].url();
-            cli::run(&["snapshot", "save", cli::text(&backup), "--url", &url, "-o", "json"]).json();
 
             // Among earlier builds, a node changes nothing.
             let node = &mut cluster.nodes[2];
@@ -114,16 +140,8 @@ fn an_older_cluster_is_migrated_only_as_a_whole_or_from_its_backup() {
             }
             cluster.start_all();
             cluster.wait_ready().await;
-            is_migrated(&cluster, &fixture).await;
+            has_everything(&cluster.api(0), &responses_of(&fixture)).await;
             cluster.wait_equal().await;
-            cluster.nodes.iter_mut().for_each(|node| node.kill());
-
-            let mut restored = prepare(&fixture, 1);
-            std::fs::remove_dir_all(&restored.nodes[0].data).unwrap();
-            let restore = ["snapshot", "restore", cli::text(&backup), "--keep-tokens"];
-            offline(&restored, &fixture, &restore).json();
-            restored.start_all();
-            is_migrated(&restored, &fixture).await;
         }
     });
 }

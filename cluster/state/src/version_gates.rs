@@ -117,9 +117,6 @@ pub(crate) const DEVICE_NAMES_FROM: u16 = 11;
 pub(crate) const DELIVERY_PERIODS_FROM: u16 = 11;
 /// The cluster version since which the cluster has security settings: idle timeouts, a sign-in notice and a banner.
 pub(crate) const SECURITY_SETTINGS_FROM: u16 = 11;
-/// The cluster version since which every member reads the forms that FIPS 140-3 approves: streams that store their nonces,
-/// and proofs of the cluster token with HMAC.
-pub(crate) const APPROVED_FORMS_FROM: u16 = 11;
 
 /// The cluster version since which a revocation and an offboarding end enrollment tokens, a trim keeps the deletions that a
 /// sink has missed, and a deleted formation's content is withheld.

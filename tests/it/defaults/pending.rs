@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::compat::unpack;
+use crate::compat::{backup_of, unpack};
 use crate::support::cli::{CommandOutput, run, text};
 use crate::support::cluster::Cluster;
 use crate::support::site::TIMEOUT;
@@ -55,12 +55,9 @@ fn a_backup_of_a_cluster_that_kept_no_recovery_log_is_released_only_with_force()
     support::site::run(async || {
         // This cluster version has no log.
         let mut cluster = prepare("v9");
-        cluster.start_all();
-        cluster.wait_ready().await;
-        let snapshot = cluster.directory().join("old.snapshot");
-        cli(&cluster, &format!("snapshot save {}", text(&snapshot))).failed(0);
+        let fixture = support::root().join("tests/fixtures/compat/v9");
+        let snapshot = backup_of(&fixture, cluster.directory());
         let data = cluster.nodes[0].data.clone();
-        cluster.nodes[0].stop();
         fs::remove_dir_all(&data).unwrap();
         run(&["snapshot", "restore", text(&snapshot), "--data-dir", text(&data), "--release"])
             .failed(0);

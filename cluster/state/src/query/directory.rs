@@ -132,7 +132,9 @@ pub fn provisioning(reader: &dyn Reader, person: &Person) -> Result<Provisioning
 pub fn denied_by_migration(reader: &dyn Reader, now: u64) -> Result<Vec<Person>, ReadError> {
     let mut denied = Vec::new();
     let migrated_at = super::bound_ids_from(reader)?;
-    if migrated_at == 0 || now >= migrated_at.saturating_add(DIRECTORY_TRUST_MS_DEFAULT) {
+    // These stand for a cluster that began at version 9 or later, and for one that hasn't reached it.
+    let was_migrated = ![0, u64::MAX].contains(&migrated_at);
+    if !was_migrated || now >= migrated_at + DIRECTORY_TRUST_MS_DEFAULT {
         return Ok(denied);
     }
     for Directory { provider, users, deleted_users, .. } in super::all_scoped(reader)? {
