@@ -100,6 +100,7 @@ async fn everything_arrives_in_order_despite_failures_and_crashes<T: Target>(
             journal: Arc::clone(&shared),
             random: Mutex::new(random.fork()),
             failure_percent: 10,
+            failed: Mutex::default(),
         });
         let run = Run::start(&shared, &sink, destination);
         if leader < 3 {

@@ -1,6 +1,6 @@
 //! Destinations that inject failures.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -20,6 +20,8 @@ pub(crate) struct Flaky {
     pub(crate) random: Mutex<Rng>,
     /// Percentage of attempts that fail before delivery. The same percentage fails after delivery.
     pub(crate) failure_percent: u64,
+    /// The events that have failed. Their further failures are outages, so that none becomes a dead letter by chance.
+    pub(crate) failed: Mutex<BTreeSet<u64>>,
 }
 
 impl Destination for Flaky {
@@ -30,11 +32,17 @@ impl Destination for Flaky {
     }
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
-        let (roll, class) = {
+        let (roll, mut class) = {
             let mut random = self.random.lock().unwrap();
             let classes = [FailureClass::Transient, FailureClass::Rejected, FailureClass::Down];
             (random.u64(..100), classes[random.usize(..classes.len())])
         };
+        if roll < 2 * self.failure_percent {
+            let mut failed = self.failed.lock().unwrap();
+            if batch.iter().filter(|one| !failed.insert(one.sequence)).count() > 0 {
+                class = FailureClass::Down;
+            }
+        }
         Box::pin(async move {
             if roll < self.failure_percent {
                 return Err(Failure::new(class, "injected before"));

@@ -147,16 +147,9 @@ proptest! {
 #[tokio::test]
 async fn failing_document_parks_only_its_lane() {
     let journal = Arc::new(MemoryJournal::new());
-    let sink = journal.put_sink(any_kind(), true, 1);
+    let sink = patient_sink(&journal);
     let healed = Arc::new(AtomicBool::new(false));
-    let scripted = Arc::new(Scripted::new({
-        let healed = Arc::clone(&healed);
-        move |delivery, _| {
-            let fails = delivery.document.as_str() == "bad:1" && !healed.load(Ordering::SeqCst);
-            let class = FailureClass::Rejected;
-            async move { if fails { Err(Failure::new(class, "no")) } else { Ok(()) } }.boxed()
-        }
-    }));
+    let scripted = failing_until_healed(&healed);
     let mut documents = vec!["good:1".to_owned(), "bad:1".to_owned()];
     documents.extend((0..500).map(|n| format!("good:{}", n % 7)));
     documents.push("bad:1".to_owned());
@@ -180,6 +173,11 @@ async fn failing_document_parks_only_its_lane() {
     let delivered = scripted.delivered.lock().unwrap();
     let position = |sequence| delivered.iter().position(|one| *one == sequence);
     assert!(position(2) < position(last - 1), "in order");
+}
+
+/// Returns a sink that never gives up on an event whose failure may pass.
+fn patient_sink(journal: &MemoryJournal) -> Sink {
+    Sink { attempts_max: Some(u32::MAX), ..journal.put_sink(any_kind(), true, 1) }
 }
 
 /// Returns a destination that fails one document until it is healed.
@@ -226,7 +224,7 @@ async fn reaches(journal: &MemoryJournal, last: u64) {
 async fn reading_stops_when_the_cursor_can_hold_no_more_ranges() {
     let journal = Arc::new(MemoryJournal::new());
     journal.state.lock().unwrap().acknowledged = Some((1..=5000).collect());
-    let sink = journal.put_sink(any_kind(), true, 1);
+    let sink = patient_sink(&journal);
     let healed = Arc::new(AtomicBool::new(false));
     let scripted = failing_until_healed(&healed);
     let last = fill_the_cursor(&journal, &sink, &scripted).await;
@@ -241,7 +239,7 @@ async fn reading_stops_when_the_cursor_can_hold_no_more_ranges() {
 #[tokio::test]
 async fn full_cursor_advances_once_the_failing_events_are_filtered_out() {
     let journal = Arc::new(MemoryJournal::new());
-    let mut sink = journal.put_sink(any_kind(), true, 1);
+    let mut sink = patient_sink(&journal);
     let scripted = failing_until_healed(&Arc::default());
     let last = fill_the_cursor(&journal, &sink, &scripted).await;
     sink.filter.collections = vec!["good".to_owned()];
