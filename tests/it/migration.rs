@@ -48,11 +48,13 @@ async fn has_restored(cluster: &Cluster, fixture: &Path) {
 /// Returns the content of every file below a directory.
 fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
-    for path in std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+    for path in
+        std::fs::read_dir(directory).expect("readable").map(|entry| entry.expect("readable").path())
+    {
         if path.is_dir() {
             found.extend(contents(&path));
         } else {
-            found.insert(path.clone(), std::fs::read(path).unwrap());
+            found.insert(path.clone(), std::fs::read(path).expect("readable"));
         }
     }
     found

@@ -103,7 +103,10 @@ mod tests {
         );
 
         let options = json!({ "route": "newer" });
-        assert_eq!(SinkOptions::deserialize(&options).unwrap().unknown_value().unwrap().0, "route");
+        assert_eq!(
+            SinkOptions::deserialize(&options).unwrap().route,
+            Some(crate::SinkRoute::Unknown)
+        );
         let settings = json!({ "options": options }).to_string();
         let stored = SinkKind::Described { kind: "File".into(), settings, version: 10 };
         assert!(SinkOptions::read(&stored).is_err());

@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 
 use super::journal::{Journal, WorkError};
 use super::milliseconds;
-use super::sinks::{Delivery, Failure, Kind, Receipt, Settings};
+use super::sinks::{Delivery, Failure, Receipt, Settings};
 
 /// A sink is disabled after its destination has been failing for this long (five days) while the cluster was running.
 pub const FAILING_MS_MAX: u64 = 5 * 86_400_000;
@@ -124,8 +124,8 @@ impl AttemptLog {
 
     /// Reports new entries to the cluster until the future is dropped.
     pub(crate) async fn report<J: Journal>(&self, journal: &J) -> ! {
-        let request =
-            Settings::read(&self.sink.sink_type).map(|settings| truncate(&settings.request()));
+        let request = Settings::read(&self.sink.sink_type)
+            .map(|settings| truncate(&settings.kind().request()));
         let request = request.unwrap_or_default();
         loop {
             self.changed.notified().await;

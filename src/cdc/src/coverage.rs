@@ -9,8 +9,8 @@ use peat_gateway_state::record::{
 use peat_gateway_state::{ReadError, Reader, query};
 use serde_json::json;
 
+use super::sinks::Settings;
 use super::sinks::credentials::{SecretText, SinkCredentials};
-use super::sinks::{Settings, SinkType};
 use super::snapshot;
 
 /// Why a destination lacks something of a document.
@@ -65,7 +65,7 @@ pub fn gap(
         None => coverage.earlier_skip_of(app, key, head).map(|skip| skip.reason),
     };
     // This parses the sink's settings, so it comes last.
-    let is_superseded = || SinkType::read(&sink.sink_type).is_ok_and(|own| own.writes_documents());
+    let is_superseded = || Settings::read(&sink.sink_type).is_ok_and(|own| own.writes_documents());
     let gap = |is_latest| move |reason| Gap { reason, is_latest };
     Ok(latest
         .map(gap(true))
@@ -131,14 +131,14 @@ pub(crate) fn format_fingerprint(
     let redaction = sink.redaction.clone().unwrap_or_default();
     let hash_key = credentials.hash_key.as_ref().filter(|_| !redaction.hash.is_empty());
     let sorted = |list: &[String]| list.iter().cloned().collect::<std::collections::BTreeSet<_>>();
-    let lists = [&redaction.drop, &redaction.hash, &settings.options.keep_fields];
+    let lists = [&redaction.drop, &redaction.hash, &settings.events.keep_fields];
     let lists = lists.map(|list| sorted(list));
     let inputs = json!([
         sink.payload == Some(Payload::State),
         sink.unwrap_value == Some(true),
         lists,
         hash_key.map(SecretText::expose).map(|key| hex::encode(sha256::digest(key))),
-        settings.options.omit_before,
+        settings.events.omit_before,
         hex::encode(decoder),
     ]);
     fingerprint(inputs.to_string().as_bytes())

@@ -229,7 +229,9 @@ mod tests {
         let sink = Sink {
             sink_id: SinkId::parse("table").unwrap(),
             org_id: OrgId::from_trusted("acme"),
-            sink_type: Settings::new(sink_type, serde_json::from_str("{}").unwrap()).stored(),
+            sink_type: Settings::new(sink_type, serde_json::from_str("{}").unwrap())
+                .unwrap()
+                .stored(),
             enabled: true,
             created_at: CREATED_AT,
             revision: 1,

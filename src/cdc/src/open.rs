@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use peat_gateway_api_types::SinkOptions;
 use peat_gateway_crypto::sha256;
 use peat_gateway_mesh::decode::ApplicationKey;
 use peat_gateway_state::command::CoverageUpdate;
@@ -17,7 +16,7 @@ use super::erasures::due_erasures;
 use super::journal::{BlockingReadError, CredentialsError, Journal, WorkError, read_blocking};
 use super::render::Renderer;
 use super::sinks::credentials::{DecodeError, SinkCredentials};
-use super::sinks::{Destination, Invalid, NodeSettings, OpenContext, Settings, SinkType};
+use super::sinks::{Destination, Invalid, NodeSettings, OpenContext, Settings, Target};
 use super::{coverage, snapshot};
 use peat_gateway_state::Reader;
 
@@ -108,13 +107,12 @@ async fn open<J: Journal>(
             renderer.erasures = due.await?.into_keys().collect();
         }
     }
-    renderer.predates_reasons =
-        settings.options == SinkOptions::default() && journal.predates_version_9(sink)?;
+    renderer.predates_reasons = !settings.has_options() && journal.predates_version_9(sink)?;
     if settings.http_server().is_some() {
         settings.keep_route(journal.view().as_ref(), sink)?;
     }
-    let restored_backlog = match settings.sink_type {
-        SinkType::Kafka(_) if lineage.is_some() => {
+    let restored_backlog = match settings.target {
+        Target::Kafka(_) if lineage.is_some() => {
             restored_backlog(journal.view().as_ref(), sink, cursor)?
         }
         _ => None,

@@ -47,7 +47,7 @@ impl Renderer {
         credentials: &SinkCredentials,
         decoder: Decoder,
     ) -> Result<Self, Invalid> {
-        let options = Settings::read(&sink.sink_type)?.options;
+        let options = Settings::read(&sink.sink_type)?.events.clone();
         let redacts = sink.redaction.is_some() || !options.keep_fields.is_empty();
         let redaction = sink.redaction.clone().unwrap_or_default();
         let key = credentials.hash_key.as_ref();

@@ -5,9 +5,10 @@ use std::path::Path;
 use std::time::Instant;
 
 use futures_util::future::try_join_all;
+use peat_gateway_api_types::SinkType;
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
 use peat_gateway_cdc::sinks::{
-    Delivery, Failure, NodeSettings, OpenContext, SinkType, generate_signing_secret,
+    Delivery, Failure, NodeSettings, OpenContext, Settings, generate_signing_secret,
 };
 use peat_gateway_cdc::test_event;
 use peat_gateway_state::ids::{AppId, DocumentKey};
@@ -50,7 +51,7 @@ impl Ceiling {
     /// # Errors
     /// The settings are invalid, or a delivery fails.
     pub async fn measure(&self, sink_type: Value, directory: &Path) -> Result<f64, Error> {
-        let mut settings: SinkType = serde_json::from_value(sink_type)?;
+        let mut settings = Settings::from(serde_json::from_value::<SinkType>(sink_type)?);
         let mut credentials = Some(SinkCredentials {
             signing_secrets: vec![generate_signing_secret()?],
             ..SinkCredentials::default()

@@ -5,7 +5,7 @@ use utoipa::ToSchema;
 
 /// Produces events to a Kafka topic. With the payload `state`, the record key is `<org>/<formation>/<document>` and a
 /// tombstone follows each deletion. With `patches`, the record key is the document key.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KafkaSink {
     /// Topic name: letters, digits, `.`, `_` and `-`. Include `{app_id}` for a topic per formation, and

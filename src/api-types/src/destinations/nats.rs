@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// Publishes events to a NATS JetStream stream, on the subject `{org}.{prefix}.{app}.{document}`.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NatsSink {
     /// The `{prefix}` part of every subject: dot-separated tokens of letters, digits, `_` and `-`.

@@ -1,16 +1,12 @@
-//! The settings of sinks that require at least cluster version 9. The released settings structs can't gain fields.
+//! The options of sinks, which the API has beside their type.
 
 use std::collections::BTreeMap;
 use std::ops::Not;
 
-use peat_gateway_state::record::SinkKind;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use utoipa::openapi::schema::AnyOfBuilder;
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 use utoipa::{PartialSchema, ToSchema};
-
-use crate::strict::Strict;
 
 /// Further settings of a sink. An update replaces all of them. Requires cluster version 9.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -57,71 +53,6 @@ pub struct SinkOptions {
     /// Makes a `File` sink write to an S3-compatible bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3Options>,
-}
-
-impl SinkOptions {
-    /// The key under which a sink's stored settings contain its options.
-    pub const STORED_KEY: &str = "options";
-
-    /// Returns the options in a sink's stored settings.
-    ///
-    /// # Errors
-    /// This build doesn't understand them.
-    pub fn read(stored: &SinkKind) -> serde_json::Result<Self> {
-        let SinkKind::Described { settings, .. } = stored else { return Ok(Self::default()) };
-        let settings: Value = serde_json::from_str(settings)?;
-        let Some(options) = settings.get(Self::STORED_KEY) else { return Ok(Self::default()) };
-        let Strict(options) = Strict::<Self>::deserialize(options)?;
-        match options.unknown_value() {
-            Some((field, _)) => Err(serde::de::Error::custom(format!("{field}: unknown value"))),
-            None => Ok(options),
-        }
-    }
-
-    /// Returns the first field whose value this build doesn't know, with the values that it does.
-    pub fn unknown_value(&self) -> Option<(&'static str, &'static str)> {
-        let sse = self.s3.as_ref().and_then(|s3| s3.sse);
-        if self.route == Some(SinkRoute::Unknown) {
-            Some(("route", "'proxy' or 'direct'"))
-        } else if self.partition_by == Some(Partitioning::Unknown) {
-            Some(("partition_by", "'collection' or 'date'"))
-        } else if sse == Some(S3Encryption::Unknown) {
-            Some(("s3/sse", "'AES256', 'aws:kms' or 'aws:kms:dsse'"))
-        } else {
-            None
-        }
-    }
-
-    /// Like [`SinkOptions::read`], for display. Delivery must not ignore an error.
-    pub fn of(stored: &SinkKind) -> Self {
-        Self::read(stored).unwrap_or_default()
-    }
-
-    /// Returns the true kind of a stored destination in lower case, such as `s3` for a `File` sink with a bucket.
-    pub fn destination_kind(stored: &SinkKind) -> String {
-        Self::of(stored).s3.map_or_else(|| stored.name().to_lowercase(), |_| "s3".to_owned())
-    }
-
-    /// Whether these options differ from `other` at most in what events contain and in how repairs start.
-    pub fn has_destination_of(&self, other: &Self) -> bool {
-        let Self { keep_fields, omit_before, confirm_repairs, presence, deletion_reasons, .. } =
-            other.clone();
-        Self {
-            keep_fields,
-            omit_before,
-            confirm_repairs,
-            presence,
-            deletion_reasons,
-            ..self.clone()
-        } == *other
-    }
-
-    /// Removes the groups that set nothing, so that equivalent options are equal.
-    pub fn normalize(&mut self) {
-        self.kafka.take_if(|kafka| *kafka == KafkaOptions::default());
-        self.nats.take_if(|nats| *nats == NatsOptions::default());
-        self.file.take_if(|file| *file == FileOptions::default());
-    }
 }
 
 /// How a sink reaches an HTTP server that its options name.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// Writes to the `documents` and `events` tables in a Postgres database.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PostgresSink {
     /// A connection string as for `psql`: `postgres://user@host[:port][,…]/database[?sslmode=verify-full&…]`, or

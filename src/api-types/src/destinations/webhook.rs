@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// Sends events by HTTP POST, signed according to Standard Webhooks 1.0.0.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WebhookSink {
     /// Absolute `http` or `https` URL. A user and password in it are moved to the credentials, and sent with Basic

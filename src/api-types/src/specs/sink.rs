@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 use super::{FieldRule, Spec, rules};
 use crate::{
     Credentials, EventKindView, Filter, OrderView, PayloadView, RedactedFields, SecretText,
-    SinkOptions, SinkType, Start,
+    SinkOptions, SinkSettings, SinkType, Start,
 };
 
 /// The settings of a sink.
@@ -148,7 +148,7 @@ impl From<&Sink> for SinkSpec {
             unwrap_value: Some(sink.unwrap_value == Some(true)),
             payload: Some(sink.payload.unwrap_or_default().into()),
             redact: sink.redaction.clone().map(RedactedFields::from),
-            options: Some(SinkOptions::of(&sink.sink_type))
+            options: Some(SinkOptions::read(&sink.sink_type).unwrap_or_default())
                 .filter(|set| *set != SinkOptions::default()),
             accept_similar_fields: None,
             renamed_from: None,
@@ -194,7 +194,7 @@ impl SinkResource {
     pub fn new(sink: Sink, sink_type: Value) -> Self {
         Self {
             spec: SinkSpec::from(&sink),
-            destination_kind: SinkOptions::destination_kind(&sink.sink_type),
+            destination_kind: SinkSettings::kind_of(&sink.sink_type),
             sink_id: sink.sink_id.as_str().to_owned(),
             org_id: sink.org_id.as_str().to_owned(),
             sink_type,

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::{CredentialNames, ForwardingAnswer, ForwardingBody, ForwardingPatch};
-use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_cdc::sinks::Settings;
 use peat_gateway_control::Reply;
 use peat_gateway_control::audit::forwarding::ForwardingStatus;
 use peat_gateway_control::sinks::sink_credentials;
@@ -82,7 +82,7 @@ async fn set_audit_forwarding(
     let Body(ForwardingBody { sink_type, credentials, checkpoints_only, all_chains }) =
         request.body;
     let settings = ForwardingSettings {
-        sink_type: SinkType::from(sink_type).stored(),
+        sink_type: Settings::from(sink_type).stored(),
         checkpoints_only,
         all_chains,
     };

@@ -4,7 +4,7 @@ use peat_gateway_api_types::audit::entry::{action_name, actions};
 use peat_gateway_api_types::{
     AuditActionView, AuditCountView, ChainStatusView, ForwardingAnswer, ForwardingView,
 };
-use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_cdc::sinks::Settings;
 use peat_gateway_control::audit::Chain;
 use peat_gateway_control::audit::forwarding::ForwardingStatus;
 use peat_gateway_control::audit::search::AuditCount;
@@ -37,7 +37,7 @@ pub(crate) fn forwarding_response(status: ForwardingStatus) -> ForwardingAnswer 
     ForwardingAnswer {
         forwarding: status.forwarding.map(|Forwarding { settings, revision, failure, .. }| {
             ForwardingView {
-                sink_type: SinkType::to_json(&settings.sink_type),
+                sink_type: Settings::json_of(&settings.sink_type),
                 checkpoints_only: settings.checkpoints_only,
                 all_chains: settings.all_chains,
                 forwarded_through: status.through,

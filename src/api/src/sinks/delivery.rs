@@ -134,7 +134,7 @@ async fn validate_sink(
     let Body(SinkValidation { sink, keep_destination, .. }) = request.body;
     let reply =
         api.service.sinks.validate_spec(&request.call, &org, sink, keep_destination).await?;
-    Ok(ApiResponse::of(reply, |settings| SinkValidationView { sink_type: settings.into() }))
+    Ok(ApiResponse::of(reply, |sink_type| SinkValidationView { sink_type }))
 }
 
 /// Moves a sink's cursor. Events from that position onward are delivered, even if they were delivered

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use aws_credential_types::Credentials;
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::HttpAccess;
 use peat_gateway_keys::AwsIdentity;
 
 use super::credentials::SinkCredentials;
@@ -15,13 +15,13 @@ use super::{Failure, Invalid};
 pub(super) struct Identity(pub(super) Arc<AwsIdentity>);
 
 impl Identity {
-    /// Builds the identity without any request. The node's is used only if the options say so.
+    /// Builds the identity without any request. The node's is used only if `access` says so.
     pub(super) fn new(
         region: &str,
-        options: &SinkOptions,
+        access: HttpAccess,
         credentials: &SinkCredentials,
     ) -> Result<Self, Invalid> {
-        let own = match (options.aws_node_identity, credentials.login()?) {
+        let own = match (access.aws_node_identity, credentials.login()?) {
             (true, _) => None,
             (false, Some((id, secret))) => {
                 let token = credentials.token.as_ref().map(|token| token.expose().to_owned());

@@ -2,9 +2,10 @@
 
 use std::fmt;
 
+use peat_gateway_api_types::KafkaTarget;
 use peat_gateway_state::ids::OrgId;
 
-use super::{Kind, NodeSettings, Server, SinkType, kafka, redis};
+use super::{Kind, NodeSettings, Server, Settings, Target, kafka, redis};
 
 /// The Kafka topics or the Redis stream that a sink writes to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,21 +25,25 @@ enum Name {
     Stream(u16, String),
 }
 
-impl SinkType {
+impl Settings {
     /// Returns the sink's channel, or `None` if its type keeps organizations apart by itself.
     pub fn channel(&self, node: &NodeSettings) -> Option<Channel> {
-        match self {
-            Self::Kafka(sink) => {
+        match &self.target {
+            Target::Kafka(KafkaTarget { sink, .. }) => {
                 let servers = kafka::servers(&kafka::brokers(sink, node).ok()?);
                 // Either placeholder can stand for any text without a dot.
                 let topic = sink.topic.replace(kafka::COLLECTION, kafka::FORMATION);
                 Some(Channel { servers, name: Name::Topic(topic) })
             }
-            Self::Redis(sink) => {
+            Target::Redis(sink) => {
                 let name = Name::Stream(redis::database(sink)?, sink.stream.clone());
                 Some(Channel { servers: sink.hosts(), name })
             }
-            Self::Nats(_) | Self::Webhook(_) | Self::File(_) | Self::Postgres(_) => None,
+            Target::Nats(_)
+            | Target::Webhook(_)
+            | Target::File(_)
+            | Target::S3(_)
+            | Target::Postgres(_) => None,
         }
     }
 }

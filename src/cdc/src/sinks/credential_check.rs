@@ -1,5 +1,6 @@
 //! Validates a sink's credentials before they are encrypted.
 
+use peat_gateway_api_types::HttpAccess;
 use peat_gateway_host::saved_text::trim;
 
 use super::credentials::{SecretText, SinkCredentials, TLS_FIELDS};
@@ -49,4 +50,27 @@ pub fn validate_credentials(
     Tls::read(&credentials)?;
     kind.check_credentials(&mut credentials)?;
     Ok(credentials)
+}
+
+/// Returns the credentials with which a sink signs its requests to AWS.
+pub(super) fn aws_credential_fields(access: HttpAccess) -> &'static [&'static str] {
+    if access.aws_node_identity { &[] } else { &["user", "password", "token"] }
+}
+
+/// Requires an access key, unless the sink uses the nodes' identity.
+pub(super) fn check_aws_credentials(
+    access: HttpAccess,
+    credentials: &SinkCredentials,
+) -> Result<(), Invalid> {
+    if access.aws_node_identity {
+        return Ok(());
+    }
+    let meaning = "the access key ID and the secret access key, unless aws_node_identity is set";
+    require_login(credentials, meaning)
+}
+
+/// Requires a user and a password, which stand for `meaning`.
+pub(super) fn require_login(credentials: &SinkCredentials, meaning: &str) -> Result<(), Invalid> {
+    let login = credentials.login()?.map(drop);
+    login.ok_or_else(|| Invalid::of("user", &format!("and password are required: {meaning}")))
 }

@@ -21,7 +21,7 @@ pub type Server = (String, u16);
 
 /// The rules for one sink type, implemented by its settings.
 pub trait Kind {
-    /// Returns the minimum cluster version at which every node understands these settings.
+    /// Returns the first cluster version that has these settings, apart from the API's `options`. It is part of the stored form.
     fn version(&self) -> u16;
 
     /// Normalizes the settings for storage. Secrets that users commonly embed in settings, such as a password
@@ -81,8 +81,8 @@ pub struct OpenContext<'o> {
     /// The committed [`Destination::checkpoint`]. It may describe an earlier round or earlier settings of the sink.
     pub checkpoint: Option<String>,
     /// Identifies the history that the sequences belong to. It changes if the cluster is recreated or restored, or the
-    /// organization is recreated. `None` if the destination can't be repaired, as outside delivery or before cluster
-    /// version 8. Such a destination must never report a loss.
+    /// organization is recreated. `None` if the destination can't be repaired, as outside delivery.
+    /// Such a destination must never report a loss.
     pub lineage: Option<String>,
     /// The sequences of the events that the backup of a restored cluster had not delivered, if any remain.
     pub restored_backlog: Option<RangeInclusive<u64>>,

@@ -11,10 +11,7 @@ use peat_gateway_state::ids::OrgId;
 use reqwest::Url;
 use tokio::net::TcpStream;
 
-use super::{
-    Invalid, Kind, NodeSettings, Server, Settings, SinkType, file, kafka, missing_feature,
-    server_url,
-};
+use super::{Invalid, Kind, NodeSettings, Server, Settings, Target, file, kafka, s3, server_url};
 
 /// Maximum number of a sink's servers that are tried.
 const SERVERS_MAX: usize = 4;
@@ -35,41 +32,40 @@ pub(crate) async fn probe(
     node: &NodeSettings,
     timeout: Duration,
 ) -> Result<bool, Invalid> {
-    settings.sink_type.client().map_err(missing_feature)?;
+    settings.client()?;
     let guard = node.server_guard(org.as_str());
     let webhook_proxy = node.webhook_proxy.as_ref().map(Secret::expose);
-    let route = match (&settings.sink_type, &settings.options.s3) {
-        (SinkType::File(sink), None) => {
-            return file::check_writable(sink, org, node, timeout).await.map(|()| true);
+    let route = match &settings.target {
+        Target::File(target) => {
+            return file::check_writable(&target.sink, org, node, timeout).await.map(|()| true);
         }
-        (SinkType::File(_), Some(s3)) => {
-            let endpoint = file::endpoint(s3);
+        Target::S3(target) => {
+            let endpoint = s3::endpoint(&target.bucket);
             let direct = Route { guard, servers: Vec::from_iter(server_url::server(&endpoint, 0)) };
-            match settings.options.route {
+            match target.access.route {
                 Some(SinkRoute::Direct) => direct,
                 _ => through_proxy(&endpoint, webhook_proxy)?.unwrap_or(direct),
             }
         }
-        (SinkType::Webhook(sink), _) => {
+        Target::Webhook(sink) => {
             let direct = Route { guard: node.webhook_guard(org.as_str()), servers: sink.hosts() };
             match webhook_proxy {
                 Some(_) => through_proxy(&sink.url, webhook_proxy)?.unwrap_or(direct),
                 None => direct,
             }
         }
-        (SinkType::Kafka(sink), _) if sink.brokers.is_empty() => {
-            Route::of_platform(kafka::servers(&kafka::brokers(sink, node)?))
+        Target::Kafka(target) if target.sink.brokers.is_empty() => {
+            Route::of_platform(kafka::servers(&kafka::brokers(&target.sink, node)?))
         }
-        (SinkType::Nats(sink), _) if sink.url.is_empty() => {
+        Target::Nats(target) if target.sink.url.is_empty() => {
             let missing = || Invalid::new("url", "PEAT_CDC_NATS_URL isn't set");
-            let mut sink = sink.clone();
-            sink.url = node.nats_url.clone().ok_or_else(missing)?;
-            Route::of_platform(sink.hosts())
+            let mut target = target.clone();
+            target.sink.url = node.nats_url.clone().ok_or_else(missing)?;
+            Route::of_platform(target.hosts())
         }
-        (
-            SinkType::Kafka(_) | SinkType::Nats(_) | SinkType::Redis(_) | SinkType::Postgres(_),
-            _,
-        ) => Route { guard, servers: settings.hosts() },
+        Target::Kafka(_) | Target::Nats(_) | Target::Redis(_) | Target::Postgres(_) => {
+            Route { guard, servers: settings.kind().hosts() }
+        }
     };
     route.connect_any(timeout).await
 }
@@ -117,10 +113,8 @@ mod tests {
     use super::*;
 
     async fn probe_with(sink_type: Value, options: Value, node: &NodeSettings) -> Option<bool> {
-        let settings = Settings {
-            sink_type: serde_json::from_value(sink_type).unwrap(),
-            options: serde_json::from_value(options).unwrap(),
-        };
+        let sink_type = serde_json::from_value(sink_type).unwrap();
+        let settings = Settings::new(sink_type, serde_json::from_value(options).unwrap()).unwrap();
         let org = OrgId::parse("acme").unwrap();
         probe(&org, &settings, node, Duration::from_secs(30)).await.ok()
     }

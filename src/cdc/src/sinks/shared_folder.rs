@@ -1,11 +1,10 @@
 //! Notices that two sinks write to one folder. A reader would take their lines for one stream, although they repeat
 //! events, and may differ in their redaction. The longer retention also applies to both.
 
-use peat_gateway_api_types::{Partitioning, SinkOptions};
+use peat_gateway_api_types::{FileTarget, Partitioning, S3Target};
 use peat_gateway_state::record::Sink;
 
-use super::file::{bucket, is_partitioned};
-use super::{Settings, SinkType, server_url};
+use super::{Settings, Target, s3, server_url};
 
 /// Returns a warning if another of the organization's `sinks` shares the folder of `sink`. Rejecting such a sink would
 /// break those that exist.
@@ -17,7 +16,7 @@ pub(crate) fn shared_folder_warning(sink: &Sink, sinks: &[Sink]) -> Option<Strin
             continue;
         };
         let is_apart = own.is_by_collection && theirs.is_by_collection && are_apart(sink, other);
-        if keeps_longer(other, sink) {
+        if theirs.retention_ms > own.retention_ms {
             let mix = if is_apart { "" } else { "their lines mix, and " };
             let effect = format!(
                 "{mix}this sink's retention doesn't apply, because that one keeps files longer"
@@ -38,36 +37,37 @@ fn warning(other: &Sink, effect: &str) -> String {
     )
 }
 
-fn keeps_longer(one: &Sink, other: &Sink) -> bool {
-    let retention_ms = |sink: &Sink| {
-        SinkOptions::of(&sink.sink_type).file.and_then(|file| file.retention_ms).unwrap_or(u64::MAX)
-    };
-    retention_ms(one) > retention_ms(other)
-}
-
 struct Folder {
     /// Equal for sinks that write to the same folder.
     identity: String,
     /// Whether each collection has its own subfolder.
     is_by_collection: bool,
+    retention_ms: u64,
 }
 
 fn folder(sink: &Sink) -> Option<Folder> {
-    let Settings { sink_type: SinkType::File(file), options } =
-        Settings::read(&sink.sink_type).ok()?
-    else {
-        return None;
-    };
-    let place = match &options.s3 {
-        // Amazon's bucket names are unique across regions.
-        Some(s3) => {
-            format!("{:?} {:?}", s3.endpoint.as_deref().map(server_url::origin), bucket(s3).ok()?)
+    let is_by_collection = |by: &Option<_>| *by != Some(Partitioning::Date);
+    match &Settings::read(&sink.sink_type).ok()?.target {
+        Target::File(FileTarget { sink, options, partition_by }) => Some(Folder {
+            identity: sink.name.clone(),
+            is_by_collection: options.partitioned && is_by_collection(partition_by),
+            retention_ms: options.retention_ms.unwrap_or(u64::MAX),
+        }),
+        Target::S3(S3Target { sink, bucket, partition_by, .. }) => {
+            // Amazon's bucket names are unique across regions.
+            let server = bucket.endpoint.as_deref().map(server_url::origin);
+            Some(Folder {
+                identity: format!("{server:?} {:?} {}", s3::bucket(bucket).ok()?, sink.name),
+                is_by_collection: is_by_collection(partition_by),
+                retention_ms: u64::MAX,
+            })
         }
-        None => String::new(),
-    };
-    let is_by_collection =
-        is_partitioned(&options) && options.partition_by != Some(Partitioning::Date);
-    Some(Folder { identity: format!("{place} {}", file.name), is_by_collection })
+        Target::Nats(_)
+        | Target::Webhook(_)
+        | Target::Kafka(_)
+        | Target::Redis(_)
+        | Target::Postgres(_) => None,
+    }
 }
 
 /// Whether no collection can pass both sinks' filters.

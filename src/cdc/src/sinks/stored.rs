@@ -1,56 +1,66 @@
 //! The representation of a sink's settings in the replicated state.
 
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::{SinkOptions, SinkSettings, SinkType};
 use peat_gateway_state::record::SinkKind;
-use peat_gateway_state::version_gates::FIRST_VERSION;
+use peat_gateway_state::version_gates::{
+    COVERAGE_FROM, DELETION_REASONS_FROM, FIRST_VERSION, SINK_ROUTES_FROM,
+};
 use serde_json::{Value, json};
 
-use super::{Invalid, SinkType};
+use super::{Invalid, Settings, Target, postgres};
 
-impl SinkType {
-    /// Returns the stored form. Settings that the first release understands use that release's format, so
-    /// that such sinks can be created during an upgrade.
-    pub fn stored(&self) -> SinkKind {
-        match (self.clone(), self.kind().version()) {
-            (Self::File(file), FIRST_VERSION) => SinkKind::File { name: file.name },
-            (Self::Webhook(webhook), FIRST_VERSION) => SinkKind::Webhook { url: webhook.url },
-            (Self::Nats(nats), FIRST_VERSION) => {
-                SinkKind::Nats { url: nats.url, subject_prefix: nats.subject_prefix }
-            }
-            (_, version) => {
-                let settings = json!(self)[self.name()].to_string();
-                SinkKind::Described { kind: self.name().to_owned(), settings, version }
-            }
-        }
-    }
-
-    /// Converts a stored form to its API representation.
-    pub fn to_json(stored: &SinkKind) -> Value {
-        if let Some(settings) = super::postgres::upgraded(stored) {
-            return json!({ "Postgres": settings });
-        }
-        match stored {
-            SinkKind::Described { kind, settings, .. } => {
-                let mut settings = serde_json::from_str::<Value>(settings).unwrap_or_default();
-                settings.as_object_mut().and_then(|fields| fields.remove(SinkOptions::STORED_KEY));
-                json!({ kind: settings })
-            }
-            SinkKind::Nats { url, subject_prefix } if url.is_empty() => {
-                json!({ "Nats": { "subject_prefix": subject_prefix } })
-            }
-            SinkKind::File { .. } | SinkKind::Webhook { .. } | SinkKind::Nats { .. } => {
-                json!(stored)
-            }
-        }
-    }
-
+impl Settings {
     /// Parses a stored form.
     ///
     /// # Errors
     /// This build doesn't understand the settings.
     pub fn read(stored: &SinkKind) -> Result<Self, Invalid> {
-        serde_json::from_value(Self::to_json(stored)).map_err(|error| {
-            Invalid::new("", format!("could not read the sink's settings: {error}"))
-        })
+        let read = SinkSettings::read(stored);
+        let mut settings = read.map_err(|error| Invalid::new("", error.to_string()))?;
+        if let Some(sink) = postgres::upgraded(stored) {
+            settings.target = Target::Postgres(sink);
+        }
+        Ok(Self(settings))
+    }
+
+    /// Returns the stored form. It is the one that the first release with these settings wrote, so that saving a sink again
+    /// changes nothing.
+    pub fn stored(&self) -> SinkKind {
+        match (self.sink_type(), self.version()) {
+            (SinkType::File(file), FIRST_VERSION) => SinkKind::File { name: file.name },
+            (SinkType::Webhook(webhook), FIRST_VERSION) => SinkKind::Webhook { url: webhook.url },
+            (SinkType::Nats(nats), FIRST_VERSION) => {
+                SinkKind::Nats { url: nats.url, subject_prefix: nats.subject_prefix }
+            }
+            (_, version) => self.described(version),
+        }
+    }
+
+    /// Returns the API's `sink_type` for a stored form, even if this build doesn't understand it.
+    pub fn json_of(stored: &SinkKind) -> Value {
+        match postgres::upgraded(stored) {
+            Some(sink) => json!(SinkType::Postgres(sink)),
+            None => SinkType::json_of(stored),
+        }
+    }
+
+    /// Returns the first cluster version that has these settings.
+    fn version(&self) -> u16 {
+        let SinkOptions { route, partition_by, s3, kafka, .. } = self.options();
+        if !self.has_options() {
+            self.kind().version()
+        } else if route.is_some()
+            || partition_by.is_some()
+            || s3.is_some_and(|s3| s3.sse.is_some() || s3.kms_key_id.is_some())
+            || kafka.is_some_and(|kafka| {
+                kafka.oauth_audience.is_some() || !kafka.oauth_extensions.is_empty()
+            })
+        {
+            SINK_ROUTES_FROM
+        } else if self.events.deletion_reasons {
+            DELETION_REASONS_FROM
+        } else {
+            COVERAGE_FROM
+        }
     }
 }

@@ -1,21 +1,22 @@
 //! Tests of sink settings validation. They don't need a server.
 
+use peat_gateway_api_types::SinkType;
 use peat_gateway_state::record::SinkKind;
 use peat_gateway_state::version_gates::DELIVERY_FROM;
 use serde_json::{Value, json};
 
-use super::{Invalid, NodeSettings, SinkType};
+use super::{Invalid, NodeSettings, Settings};
 
 fn check(kind: &SinkKind, node: &NodeSettings) -> Result<(), Invalid> {
-    SinkType::read(kind)?.check(node)
+    Settings::read(kind)?.check(node, "acme")
 }
 
 fn stays_with_server(new: &SinkKind, old: &SinkKind) -> bool {
-    SinkType::read(new).unwrap().uses_only_servers_of(&SinkType::read(old).unwrap())
+    Settings::read(new).unwrap().uses_only_servers_of(&Settings::read(old).unwrap())
 }
 
 fn described(kind: &str, settings: Value) -> SinkKind {
-    serde_json::from_value::<SinkType>(json!({ kind: settings })).unwrap().stored()
+    Settings::from(serde_json::from_value::<SinkType>(json!({ kind: settings })).unwrap()).stored()
 }
 
 fn kafka(brokers: &str, tls: bool, sasl: &str) -> SinkKind {
@@ -190,7 +191,7 @@ fn settings_are_normalized_and_a_password_in_a_url_moves_to_the_credentials() {
         (kafka("a:1; b:1,", false, "plain"), kafka("a:1,b:1", false, "PLAIN"), None),
         (webhook("https://a.example/ "), webhook("https://a.example/"), None),
     ] {
-        let mut settings = SinkType::read(&given).unwrap();
+        let mut settings = Settings::read(&given).unwrap();
         let mut credentials = None;
         settings.kind_mut().normalize(&mut credentials);
         assert_eq!(settings.stored(), stored);
@@ -221,9 +222,9 @@ fn urls_with_files_or_unencoded_passwords_are_rejected_with_a_remedy() {
         (nats("nats://u:1?s3cret@a"), "percent-encode"),
         (webhook("https://u:/s3cret@a.example/"), "percent-encode"),
     ] {
-        let mut settings = SinkType::read(&given).unwrap();
+        let mut settings = Settings::read(&given).unwrap();
         settings.kind_mut().normalize(&mut None);
-        let why = settings.check(&NodeSettings::default()).unwrap_err().why;
+        let why = settings.check(&NodeSettings::default(), "acme").unwrap_err().why;
         assert!(why.contains(remedy) && !why.contains("s3cret"), "{given:?}: {why}");
     }
 }
@@ -241,19 +242,17 @@ fn postgres_urls_keep_the_meaning_that_they_were_saved_with() {
         let kind = "Postgres".to_owned();
         let settings = json!({ "url": saved }).to_string();
         let stored = SinkKind::Described { kind, settings, version: DELIVERY_FROM };
-        assert_eq!(SinkType::to_json(&stored)["Postgres"]["url"], today);
-        assert_eq!(SinkType::read(&stored).unwrap().kind().version(), DELIVERY_FROM);
+        assert_eq!(Settings::json_of(&stored)["Postgres"]["url"], today);
+        assert_eq!(Settings::read(&stored).unwrap().kind().version(), DELIVERY_FROM);
     }
     for url in ["postgres://u@a/d?sslmode=require", "postgres://u@a,b/d", "host=a"] {
-        assert_eq!(SinkType::to_json(&postgres(url))["Postgres"]["url"], url);
-        assert_eq!(SinkType::read(&postgres(url)).unwrap().kind().version(), 8);
+        assert_eq!(Settings::json_of(&postgres(url))["Postgres"]["url"], url);
+        assert_eq!(Settings::read(&postgres(url)).unwrap().kind().version(), 8);
     }
 }
 
 #[test]
 fn a_stored_connection_keeps_its_transport_until_it_gets_another_server() {
-    use super::Settings;
-
     let secured = |new: SinkKind, old: SinkKind| {
         let mut settings = Settings::read(&new).unwrap();
         let result = settings.secure_by_default(Some(&Settings::read(&old).unwrap()));
@@ -267,7 +266,7 @@ fn a_stored_connection_keeps_its_transport_until_it_gets_another_server() {
     let plain = |brokers: &str| {
         let settings =
             serde_json::json!({"Kafka": {"topic": "t", "brokers": brokers, "sasl": "PLAIN"}});
-        serde_json::from_value::<SinkType>(settings).unwrap().stored()
+        Settings::from(serde_json::from_value::<SinkType>(settings).unwrap()).stored()
     };
     assert_eq!(secured(plain("a:1"), plain("a:1")), Some(true));
     assert_eq!(secured(plain("b:1"), plain("a:1")), None);

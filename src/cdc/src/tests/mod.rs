@@ -19,7 +19,7 @@ use peat_gateway_state::ids::Epoch;
 use serde_json::Value;
 
 use super::sinks::credentials::SinkCredentials;
-use super::sinks::{Destination, NodeSettings, OpenContext, SinkType};
+use super::sinks::{Destination, NodeSettings, OpenContext, Settings};
 
 pub(crate) use contract::{Received, Target, check_contract};
 pub(crate) use faults::{Flaky, Rejecting, Scripted};
@@ -37,8 +37,7 @@ pub(crate) fn open(
     let credentials = credentials.map_err(|error| error.to_string())?.unwrap_or_default();
     let org = memory::org();
     let context = OpenContext { epoch, ..OpenContext::standalone(&org, &credentials, node) };
-    serde_json::from_value::<SinkType>(sink_type)
-        .unwrap()
+    Settings::from(serde_json::from_value::<peat_gateway_api_types::SinkType>(sink_type).unwrap())
         .open(&context)
         .map_err(|invalid| invalid.why)
 }

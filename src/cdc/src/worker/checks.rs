@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::EventOptions;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{CoverageUpdate, SinkUpdate};
 use peat_gateway_state::record::PendingRepair;
@@ -105,7 +105,7 @@ impl<J: Journal> Worker<J> {
         };
         let org = &self.sink.org_id;
         let sink = &self.sink.sink_id;
-        if SinkOptions::of(&self.sink.sink_type).confirm_repairs || needs_decision {
+        if EventOptions::of(&self.sink.sink_type).confirm_repairs || needs_decision {
             return self
                 .await_confirmation(PendingRepair::new(
                     self.sink.revision,

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_cdc::retry_delay;
 use peat_gateway_cdc::sinks::{
-    AUDIT_KIND, Delivery, Destination, NodeSettings, OpenContext, SinkType,
+    AUDIT_KIND, Delivery, Destination, NodeSettings, OpenContext, Settings,
 };
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_leader::LeaderWork;
@@ -133,7 +133,7 @@ impl Forwarder {
             epoch: self.work.fence.epoch.unwrap_or_default(),
             ..OpenContext::standalone(&org, &credentials, &self.node)
         };
-        Ok(SinkType::read(&self.forwarding.settings.sink_type)?.open(&opening)?)
+        Ok(Settings::read(&self.forwarding.settings.sink_type)?.open(&opening)?)
     }
 
     /// Delivers a chain's next entries, and returns the number of the last entry processed.

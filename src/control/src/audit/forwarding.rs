@@ -8,7 +8,7 @@ use std::sync::Arc;
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_auth::service::CredentialChanges;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
-use peat_gateway_cdc::sinks::{NodeSettings, SinkType};
+use peat_gateway_cdc::sinks::{NodeSettings, Settings};
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::command::SetForwarding;
@@ -81,18 +81,17 @@ impl AuditForwarding {
             &self.sink_settings,
             call,
             chain_name(owner.as_ref()),
-            &settings.sink_type,
+            Settings::read(&settings.sink_type).map_err(Error::internal)?.sink_type(),
             SinkOptions::default(),
             stored.as_ref().map(|stored| &stored.settings.sink_type),
             &mut credentials,
         )?;
-        let sink_type = &destination.sink_type;
-        require_own(&self.store, &self.sink_settings, call, owner.as_ref(), sink_type).await?;
-        if matches!(sink_type, SinkType::Postgres(_)) {
+        require_own(&self.store, &self.sink_settings, call, owner.as_ref(), &destination).await?;
+        if destination.writes_documents() {
             let detail = "a Postgres sink can only store documents; forward to a file, webhook, NATS, Kafka or Redis";
             return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type", detail));
         }
-        if needs_state(sink_type) {
+        if needs_state(&destination) {
             let detail = "the envelope 'debezium' can only carry documents; omit it";
             return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type/Kafka/envelope", detail));
         }
@@ -100,7 +99,7 @@ impl AuditForwarding {
             let detail = "hash_key applies only to sinks; audit entries are forwarded unredacted";
             return Err(Error::field("invalid_credentials", "/credentials/hash_key", detail));
         }
-        settings.sink_type = sink_type.stored();
+        settings.sink_type = destination.stored();
         let snapshot = self.store.read_linearizable(0).await?;
         let reviewed_revision = reviewed_revision(&snapshot, owner.as_ref())?;
         let (previous, mut binding) = self.decrypt_credentials_in(snapshot, owner.as_ref()).await?;

@@ -1,15 +1,14 @@
 //! Merges changes into the forwarding of an audit chain. Only the gateway can, because clients can't read credentials.
 
-use peat_gateway_api_types::{ForwardingPatch, SinkOptions};
+use peat_gateway_api_types::ForwardingPatch;
+use peat_gateway_cdc::sinks::Settings;
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
-use peat_gateway_cdc::sinks::{Settings, SinkType};
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Forwarding, ForwardingSettings};
 
 use super::forwarding::{AuditForwarding, ForwardingStatus, authorize_change};
 use super::readable_chain;
-use crate::sinks::encryption::normalized;
 use crate::sinks::kept_credentials::StoredCredentials;
 use crate::sinks::sink_credentials;
 use crate::{Call, Error, Reply};
@@ -47,7 +46,7 @@ impl AuditForwarding {
             query::forwarding(self.store.read_linearizable(0).await?.reader(), owner.as_ref())?;
         let Forwarding { settings: old, revision, .. } =
             stored.ok_or_else(|| Error::not_found("forwarding of", chain_name(owner.as_ref())))?;
-        let sink_type = patch.sink_type.map(|new| SinkType::from(new).stored());
+        let sink_type = patch.sink_type.map(|new| Settings::from(new).stored());
         let settings = ForwardingSettings {
             sink_type: sink_type.unwrap_or_else(|| old.sink_type.clone()),
             checkpoints_only: patch.checkpoints_only.unwrap_or(old.checkpoints_only),
@@ -59,8 +58,8 @@ impl AuditForwarding {
         if let Some(names) = &patch.keep_credentials {
             let before = Settings::read(&old.sink_type).map_err(Error::internal)?;
             // `set` moves a password out of the URL. Here, only the resulting address matters.
-            let after =
-                normalized(&settings.sink_type, SinkOptions::default(), &mut Some(kept.clone()))?;
+            let mut after = Settings::read(&settings.sink_type).map_err(Error::internal)?;
+            after.kind_mut().normalize(&mut Some(kept.clone()));
             let stored = StoredCredentials { credentials: &kept, settings: &before };
             let merged = stored.keep(names, given, &after)?;
             return self.set(call, org, settings, Some(merged), expected_revision).await;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::EventOptions;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::{Activation, Periodic};
 use peat_gateway_leader::LeaderWork;
@@ -94,7 +94,7 @@ pub(crate) fn look(
             let (org, app) = &id;
             let sinks = query::sinks(view, org, None, usize::MAX)?;
             if !sinks.iter().any(|sink| {
-                sink.filter.has_formation(app) && SinkOptions::of(&sink.sink_type).presence
+                sink.filter.has_formation(app) && EventOptions::of(&sink.sink_type).presence
             }) {
                 transitions.iter_mut().for_each(|transition| transition.event = None);
             }

@@ -1,11 +1,10 @@
 //! Validates a sink's settings and encrypts its credentials before a proposal.
 
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::{SinkOptions, SinkType};
 use peat_gateway_cdc::redaction::generate_hash_key;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{
-    Invalid, Kind as _, NodeSettings, Settings, SinkType, generate_signing_secret,
-    validate_credentials,
+    Invalid, NodeSettings, Settings, generate_signing_secret, validate_credentials,
 };
 use peat_gateway_keys::SecretKind;
 use peat_gateway_state::ids::{OrgId, SinkId};
@@ -197,12 +196,12 @@ pub(crate) fn checked_settings(
     node: &NodeSettings,
     call: &Call,
     org: &str,
-    given: &SinkKind,
+    given: SinkType,
     options: SinkOptions,
     stored: Option<&SinkKind>,
     credentials: &mut Option<SinkCredentials>,
 ) -> Result<Settings, Error> {
-    authorize_destination(call, org, given)?;
+    authorize_destination(call, org, given.name())?;
     if options.aws_node_identity {
         // The nodes' identity may reach what belongs to other organizations, or the cluster's backups.
         authorize(&call.caller, Operation::ReachInside, Resource::Platform)?;
@@ -220,19 +219,23 @@ pub(super) fn secure_by_default(
 ) -> Result<(), Error> {
     let stored = stored.map(Settings::read).transpose().map_err(Error::internal)?;
     let secured = settings.secure_by_default(stored.as_ref());
-    secured.map_err(|invalid| invalid_type(settings.stored().name(), invalid))
+    secured.map_err(|invalid| invalid_type(settings.sink_type().name(), invalid))
 }
 
 /// Parses a sink's settings. Any password in them is moved to the credentials.
 pub(crate) fn normalized(
-    given: &SinkKind,
+    given: SinkType,
     options: SinkOptions,
     credentials: &mut Option<SinkCredentials>,
 ) -> Result<Settings, Error> {
-    let sink_type = SinkType::read(given).map_err(|invalid| invalid_type(given.name(), invalid))?;
-    let mut settings = Settings::new(sink_type, options);
-    settings.normalize(credentials);
+    let mut settings = parsed(given, options)?;
+    settings.kind_mut().normalize(credentials);
     Ok(settings)
+}
+
+/// Combines the two parts of a request.
+pub(super) fn parsed(given: SinkType, options: SinkOptions) -> Result<Settings, Error> {
+    Settings::new(given, options).map_err(invalid_options)
 }
 
 /// Validates a sink's settings against the node's configuration and the outbound policy.
@@ -241,12 +244,13 @@ pub(super) fn check_destination(
     org: &str,
     settings: &Settings,
 ) -> Result<(), Error> {
-    let sink_type = &settings.sink_type;
-    let reject = |invalid| invalid_type(sink_type.stored().name(), invalid);
-    sink_type.check(node).map_err(reject)?;
-    sink_type.check_outbound(node, org).map_err(reject)?;
-    let checked = settings.check_options(node, org);
-    checked.map_err(|invalid| invalid_field(code::INVALID_SINK_TYPE, "/options", invalid))
+    let checked = settings.check(node, org);
+    checked.map_err(|invalid| invalid_type(settings.sink_type().name(), invalid))?;
+    settings.check_options(node, org).map_err(invalid_options)
+}
+
+fn invalid_options(invalid: Invalid) -> Error {
+    invalid_field(code::INVALID_SINK_TYPE, "/options", invalid)
 }
 
 fn invalid_type(kind: &str, invalid: Invalid) -> Error {
@@ -254,9 +258,9 @@ fn invalid_type(kind: &str, invalid: Invalid) -> Error {
 }
 
 /// Authorizes sending data to this kind of destination, beyond the permission to create or update a sink.
-pub(super) fn authorize_destination(call: &Call, org: &str, kind: &SinkKind) -> Result<(), Error> {
+pub(super) fn authorize_destination(call: &Call, org: &str, kind: &str) -> Result<(), Error> {
     // Without an outbound policy, only webhooks are blocked from private addresses. Files fill the node's disk.
-    if kind.name() == "Webhook" {
+    if kind == "Webhook" {
         return Ok(());
     }
     authorize(&call.caller, Operation::ReachInside, Resource::Organization(org))
@@ -276,11 +280,11 @@ pub(crate) fn complete(
     old_secrets: Vec<SecretText>,
     settings: &Settings,
 ) -> Result<(Option<SinkCredentials>, Option<SecretText>), Error> {
-    let checked = validate_credentials(given.unwrap_or_default(), settings);
+    let checked = validate_credentials(given.unwrap_or_default(), settings.kind());
     let mut credentials =
         checked.map_err(|invalid| invalid_field("invalid_credentials", "/credentials", invalid))?;
     let mut generated = None;
-    if settings.credential_fields().contains(&"signing_secret")
+    if settings.kind().credential_fields().contains(&"signing_secret")
         && credentials.signing_secrets.is_empty()
     {
         if old_secrets.is_empty() {

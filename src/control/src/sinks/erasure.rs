@@ -1,7 +1,7 @@
 //! Describes what an erasure does to each sink's copies of the document. (INV-19)
 
 use peat_gateway_api_types::{SinkErasure, SinkState};
-use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_cdc::sinks::{Settings, Target};
 use peat_gateway_cdc::{DeliveryHistory, Erased, Reach};
 use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::query::is_held;
@@ -54,7 +54,10 @@ fn state(reach: Reach) -> &'static str {
 pub(super) fn describe(sink: &Sink, reach: Reach) -> &'static str {
     match reach {
         Reach::NeverDelivered => "the sink has never delivered the document",
-        Reach::Removed if matches!(SinkType::read(&sink.sink_type), Ok(SinkType::Kafka(_))) => {
+        Reach::Removed
+            if Settings::read(&sink.sink_type)
+                .is_ok_and(|one| matches!(one.target, Target::Kafka(_))) =>
+        {
             "the topic has the tombstone; compaction or retention removes the earlier records"
         }
         Reach::Removed => {

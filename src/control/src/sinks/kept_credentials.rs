@@ -2,7 +2,7 @@
 //! can do that, because clients can't read credentials.
 
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
-use peat_gateway_cdc::sinks::{Kind as _, Settings, SinkType};
+use peat_gateway_cdc::sinks::{Settings, Target};
 
 use crate::Error;
 
@@ -75,7 +75,7 @@ impl StoredCredentials<'_> {
                 field.clone_from(stored);
             }
         }
-        let signs = new.credential_fields().contains(&"signing_secret");
+        let signs = new.kind().credential_fields().contains(&"signing_secret");
         let keeps_signing_secret = signs || is_listed("signing_secret");
         if merged.signing_secrets.is_empty() && keeps_signing_secret {
             merged.signing_secrets.extend(signing_secrets.first().cloned());
@@ -99,9 +99,9 @@ impl StoredCredentials<'_> {
 
     /// Whether new settings with this CA lead to the recipient that the credentials were stored for.
     fn has_address_of(&self, new: &Settings, ca: Option<&SecretText>) -> bool {
-        let has_same_url = match (&self.settings.sink_type, &new.sink_type) {
+        let has_same_url = match (&self.settings.target, &new.target) {
             // The paths of a hosted service belong to different customers.
-            (SinkType::Webhook(old), SinkType::Webhook(new)) => old.url == new.url,
+            (Target::Webhook(old), Target::Webhook(new)) => old.url == new.url,
             _ => true,
         };
         has_same_url
@@ -112,7 +112,7 @@ impl StoredCredentials<'_> {
 
 #[cfg(test)]
 mod tests {
-    use peat_gateway_api_types::SinkOptions;
+
     use serde_json::{Map, Value, json};
 
     use super::*;
@@ -123,7 +123,7 @@ mod tests {
     fn webhook(url: &str) -> Settings {
         let sink_type: peat_gateway_api_types::SinkType =
             serde_json::from_value(json!({ "Webhook": { "url": url } })).unwrap();
-        Settings::new(sink_type.into(), SinkOptions::default())
+        sink_type.into()
     }
 
     /// Returns credentials in which each field's value is its name with the prefix that `prefix_of` returns.

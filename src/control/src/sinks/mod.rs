@@ -184,16 +184,9 @@ impl Sinks {
         let node = &self.sink_settings;
         let given = new.take_destination();
         let options = new.spec.options.take().unwrap_or_default();
-        let settings = checked_settings(
-            node,
-            call,
-            org.as_str(),
-            &given,
-            options,
-            None,
-            &mut new.credentials,
-        )?;
-        ownership::require_own(&self.store, node, call, Some(org), &settings.sink_type).await?;
+        let settings =
+            checked_settings(node, call, org.as_str(), given, options, None, &mut new.credentials)?;
+        ownership::require_own(&self.store, node, call, Some(org), &settings).await?;
         self.check_filter(call, org, None, new.filter.get_or_insert_default()).await?;
         let payload = PayloadSettings::of_new(&new.spec);
         payload.check(&settings)?;

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use peat_gateway_cdc::sinks::{Channel, NodeSettings, Server, SinkType};
+use peat_gateway_cdc::sinks::{Channel, NodeSettings, Server, Settings};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 use tokio::net::lookup_host;
@@ -28,7 +28,7 @@ pub(crate) async fn require_own(
     node: &NodeSettings,
     call: &Call,
     org: Option<&OrgId>,
-    settings: &SinkType,
+    settings: &Settings,
 ) -> Result<(), Error> {
     let Some(org) = org else { return Ok(()) };
     let Some(wanted) = settings.channel(node) else { return Ok(()) };
@@ -43,7 +43,7 @@ pub(crate) async fn require_own(
         .chain(forwardings.map(|one| (one.org_id, one.settings.sink_type)));
     let mut foreign = Vec::new();
     for (owner, kind) in stored {
-        let channel = SinkType::read(&kind).ok().and_then(|settings| settings.channel(node));
+        let channel = Settings::read(&kind).ok().and_then(|settings| settings.channel(node));
         match channel {
             Some(channel) if owner.as_ref() != Some(org) => foreign.push(channel),
             Some(channel) if channel == wanted => return Ok(()),

@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::SinkSpec;
 use peat_gateway_cdc::redaction;
-use peat_gateway_cdc::sinks::{Settings, SinkType};
+use peat_gateway_cdc::sinks::{Settings, Target};
 use peat_gateway_state::command::UpdateSink;
 use peat_gateway_state::record::{DeliveryOrder, Payload, Redaction, Sink};
 
@@ -43,13 +43,13 @@ impl PayloadSettings {
 
     /// Rejects settings that contradict one another or the destination's.
     pub(super) fn check(&self, destination: &Settings) -> Result<(), Error> {
-        let Settings { sink_type, options, .. } = destination;
+        let options = &destination.events;
         if self.payload == Payload::State && self.order == DeliveryOrder::Relaxed {
             let detail = "the payload 'state' requires strict order, because a redriven event would overwrite a \
                           newer state; set the order to 'strict', or the payload to 'patches'";
             return Err(Error::field(INVALID_PAYLOAD, "/payload", detail));
         }
-        if self.payload != Payload::State && needs_state(sink_type) {
+        if self.payload != Payload::State && needs_state(destination) {
             let detail = "the envelope 'debezium' requires the payload 'state'; set that payload, or the \
                           envelope 'plain'";
             return Err(Error::field(INVALID_PAYLOAD, "/payload", detail));
@@ -59,9 +59,7 @@ impl PayloadSettings {
                 "omit_before requires the payload 'state', because only those events have 'before'";
             return Err(Error::field(INVALID_PAYLOAD, "/options/omit_before", detail));
         }
-        if options.presence
-            && (needs_state(sink_type) || matches!(sink_type, SinkType::Postgres(_)))
-        {
+        if options.presence && (needs_state(destination) || destination.writes_documents()) {
             let detail = "a Postgres sink and the envelope 'debezium' can only carry documents; send presence \
                           events to another sink";
             return Err(Error::field(INVALID_PAYLOAD, "/options/presence", detail));
@@ -87,6 +85,6 @@ impl PayloadSettings {
 }
 
 /// Whether a destination's settings work only with [`Payload::State`].
-pub(crate) fn needs_state(destination: &SinkType) -> bool {
-    matches!(destination, SinkType::Kafka(kafka) if kafka.needs_state_payload())
+pub(crate) fn needs_state(destination: &Settings) -> bool {
+    matches!(&destination.target, Target::Kafka(kafka) if kafka.sink.needs_state_payload())
 }

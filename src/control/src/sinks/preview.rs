@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::{SinkSpec, SinkUpdatePreview, SpecUsage};
 use peat_gateway_auth::service::{Added, REDIRECTS_PLAINTEXT, added, earlier_deletion, exposures};
-use peat_gateway_cdc::sinks::{Settings, SinkType};
+use peat_gateway_cdc::sinks::Settings;
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
     Cursor, EventKind, HaltCause, Payload, Redaction, Sink, SinkFilter,
@@ -56,17 +56,17 @@ fn preview(
     let SinkRequest { sink_type, filter, credentials, spec, .. } = changes;
     let cursor = query::cursor(reader, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
     let before = Settings::read(&sink.sink_type).map_err(Error::internal)?;
-    let sink_type = SinkType::read(sink_type.as_ref().unwrap_or(&sink.sink_type));
-    let options = spec.options.unwrap_or_else(|| before.options.clone());
-    let after = Settings::new(sink_type.map_err(Error::internal)?, options);
+    let sink_type = sink_type.unwrap_or_else(|| before.sink_type());
+    let after =
+        super::encryption::parsed(sink_type, spec.options.unwrap_or_else(|| before.options()))?;
     let old_fields = sink.redaction.clone().unwrap_or_default();
     let new_fields = spec.redact.map_or_else(|| old_fields.clone(), Redaction::from);
     let filter = filter.as_ref().unwrap_or(&sink.filter);
 
     let mut preview = SinkUpdatePreview::default();
-    preview.warnings = exposures(&old_fields, &before.options, &new_fields, &after.options);
-    preview.warnings.extend(earlier_deletion(&before.options, &after.options));
-    let redirects = after.stored() != before.stored()
+    preview.warnings = exposures(&old_fields, &before.events, &new_fields, &after.events);
+    preview.warnings.extend(earlier_deletion(&sink.sink_type, &after.stored()));
+    let redirects = after != before
         || *filter != sink.filter
         || credentials.is_some()
         || new_fields != old_fields;
@@ -86,7 +86,7 @@ fn preview(
     }
 
     let is_reformatted = new_fields != old_fields
-        || after.options.keep_fields != before.options.keep_fields
+        || after.events.keep_fields != before.events.keep_fields
         || spec.payload.is_some_and(|new| Payload::from(new) != sink.payload.unwrap_or_default())
         || spec.unwrap_value.is_some_and(|new| new != (sink.unwrap_value == Some(true)));
     let reasons = [

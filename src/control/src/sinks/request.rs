@@ -2,18 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use peat_gateway_api_types::{Credentials, Filter, SinkSpec, SpecUsage};
-use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_api_types::{Credentials, Filter, SinkSpec, SinkType, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_state::ids::AppId;
-use peat_gateway_state::record::{EventKind, SinkFilter, SinkKind};
+use peat_gateway_state::record::{EventKind, SinkFilter};
 
 use crate::Error;
 use crate::requests::specs::check_usage;
 
 /// A request to create or update a sink.
 pub(crate) struct SinkRequest {
-    pub(crate) sink_type: Option<SinkKind>,
+    pub(crate) sink_type: Option<SinkType>,
     pub(crate) filter: Option<SinkFilter>,
     pub(crate) credentials: Option<SinkCredentials>,
     /// The other settings.
@@ -28,7 +27,7 @@ impl SinkRequest {
     pub(super) fn parse(mut spec: SinkSpec, usage: SpecUsage) -> Result<Self, Error> {
         check_usage(&spec, usage)?;
         Ok(Self {
-            sink_type: spec.sink_type.take().map(|given| SinkType::from(given).stored()),
+            sink_type: spec.sink_type.take(),
             filter: spec.filter.take().map(sink_filter).transpose()?,
             credentials: spec.credentials.take().map(sink_credentials),
             spec,
@@ -36,7 +35,7 @@ impl SinkRequest {
     }
 
     /// Takes the destination of a new sink.
-    pub(super) fn take_destination(&mut self) -> SinkKind {
+    pub(super) fn take_destination(&mut self) -> SinkType {
         self.sink_type.take().expect("a request to create a sink has a destination")
     }
 }

@@ -31,7 +31,7 @@ impl Selection {
             new.spec.redact.clone().filter(|_| new.spec.accept_similar_fields != Some(true))?;
         Some(Self {
             filter: new.filter.clone().unwrap_or_default(),
-            keep: settings.options.keep_fields.clone(),
+            keep: settings.events.keep_fields.clone(),
             redaction: redaction.into(),
         })
     }

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use peat_gateway_api_types::{SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
-use peat_gateway_cdc::sinks::{Failure, Kind as _, OpenContext, Settings};
+use peat_gateway_cdc::sinks::{Failure, OpenContext, Settings};
 use peat_gateway_cdc::{attempt_log, test_event};
 use peat_gateway_state::audit::destination;
 use peat_gateway_state::audit_text::AuditTarget;
@@ -115,6 +115,6 @@ impl Sinks {
             Err(invalid) => Err(Failure::down(invalid.why)),
         };
         let attempt = attempt_log::attempt(&events, &result, began.elapsed());
-        Ok(Reply { value: Attempt { request: settings.request(), ..attempt }, index })
+        Ok(Reply { value: Attempt { request: settings.kind().request(), ..attempt }, index })
     }
 }

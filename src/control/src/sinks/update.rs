@@ -1,16 +1,16 @@
 //! Updates a sink, after validating the settings that result from the update.
 
-use peat_gateway_api_types::{SinkOptions, SinkSpec, SpecUsage};
+use peat_gateway_api_types::{EventOptions, SinkOptions, SinkSpec, SinkType, SpecUsage};
 use peat_gateway_auth::service::CredentialChanges;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
-use peat_gateway_cdc::sinks::{Settings, SinkType};
+use peat_gateway_cdc::sinks::{Settings, Target};
 use peat_gateway_state::Command;
 use peat_gateway_state::command::UpdateSink;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::SinkKind;
 
-use super::encryption::{StoredSink, authorize_destination, checked_settings};
+use super::encryption::{StoredSink, authorize_destination, checked_settings, parsed};
 use super::ownership::require_own;
 use super::payload::PayloadSettings;
 use super::request::SinkRequest;
@@ -88,7 +88,7 @@ impl Sinks {
                 let old_key = self.decrypt(&stored).await?.and_then(|old| old.hash_key);
                 changed.extend((old_key.as_ref() != Some(key)).then_some("hash_key"));
             }
-            let options = settings.as_ref().map(|new| new.options.clone());
+            let options = settings.as_ref().map(|new| new.events.clone());
             let keep = spec.keep_credentials.as_deref();
             generated = self
                 .resolve(call, &stored, settings, changes.credentials, keep, &mut command)
@@ -99,7 +99,7 @@ impl Sinks {
                 let old = &stored.sink;
                 let selection = Selection {
                     filter: command.filter.clone().unwrap_or_else(|| old.filter.clone()),
-                    keep: options.unwrap_or_else(|| SinkOptions::of(&old.sink_type)).keep_fields,
+                    keep: options.unwrap_or_else(|| EventOptions::of(&old.sink_type)).keep_fields,
                     redaction,
                 };
                 self.check_similar_fields(call, &org_id, selection, old.redaction.as_ref()).await?;
@@ -132,36 +132,36 @@ impl Sinks {
         call: &Call,
         org: &OrgId,
         stored: Option<&SinkKind>,
-        sink_type: Option<SinkKind>,
+        sink_type: Option<SinkType>,
         options: Option<SinkOptions>,
         credentials: &mut Option<SinkCredentials>,
     ) -> Result<Option<Settings>, Error> {
         let old = stored.map(Settings::read).transpose().map_err(Error::internal)?;
-        if old.as_ref().is_some_and(|old| old.options.s3.is_some())
+        if old.as_ref().is_some_and(|old| matches!(old.target, Target::S3(_)))
             && options.as_ref().is_some_and(|new| new.s3.is_none() && new.file.is_none())
         {
             let detail = "options replace all stored ones, and without s3 the sink would write to the leader's disk; \
                           repeat s3, or confirm the move with the option file, which can be empty";
             return Err(Error::field("invalid_sink_type", "/options/s3", detail));
         }
-        let (given, options) = match (sink_type, options, stored.zip(old)) {
+        let (given, options) = match (sink_type, options, old) {
             (None, None, _) | (None, _, None) => return Ok(None),
             (Some(given), options, None) => (given, options.unwrap_or_default()),
-            (Some(given), options, Some((stored, old))) => {
-                (SinkType::keep_stored_user(given, stored), options.unwrap_or(old.options))
+            (Some(given), options, Some(old)) => {
+                (old.keep_user(given), options.unwrap_or_else(|| old.options()))
             }
-            (None, Some(options), Some((stored, old))) => {
-                let new = Settings::new(old.sink_type, options);
-                if new.options.has_destination_of(&old.options) {
+            (None, Some(options), Some(old)) => {
+                let new = parsed(old.sink_type(), options.clone())?;
+                if new.target == old.target {
                     return Ok(Some(new));
                 }
-                (SinkType::keep_stored_user(new.sink_type.stored(), stored), new.options)
+                (old.keep_user(old.sink_type()), options)
             }
         };
         let node = &*self.sink_settings;
         let settings =
-            checked_settings(node, call, org.as_str(), &given, options, stored, credentials)?;
-        require_own(&self.store, node, call, Some(org), &settings.sink_type).await?;
+            checked_settings(node, call, org.as_str(), given, options, stored, credentials)?;
+        require_own(&self.store, node, call, Some(org), &settings).await?;
         Ok(Some(settings))
     }
 
@@ -188,7 +188,7 @@ impl Sinks {
         let before = Settings::read(&old.sink_type).map_err(Error::internal)?;
         let after = settings.as_ref().unwrap_or(&before);
         if sets_key {
-            authorize_destination(call, old.org_id.as_str(), &old.sink_type)?;
+            authorize_destination(call, old.org_id.as_str(), old.sink_type.name())?;
         }
         result.check(after)?;
         let hashes = result.hashes();

@@ -1,7 +1,7 @@
 //! Validates a sink without storing it or contacting its destination.
 
-use peat_gateway_api_types::{SinkSpec, SpecUsage};
-use peat_gateway_cdc::sinks::{Settings, SinkType};
+use peat_gateway_api_types::{SinkSpec, SinkType, SpecUsage};
+use peat_gateway_cdc::sinks::Settings;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 use peat_gateway_state::record::Sink;
@@ -37,7 +37,7 @@ impl Sinks {
         let given = new.take_destination();
         let mut credentials = new.credentials.take();
         let mut settings =
-            normalized(&given, new.spec.options.take().unwrap_or_default(), &mut credentials)?;
+            normalized(given, new.spec.options.take().unwrap_or_default(), &mut credentials)?;
         let payload = PayloadSettings::of_new(&new.spec);
         payload.check(&settings)?;
         let stored = self.replaced_sink(call, org, name.as_deref(), &settings).await?;
@@ -52,7 +52,7 @@ impl Sinks {
             check_destination(&self.sink_settings, org, &settings)?;
             complete_with_hash_key(credentials, None, &settings, payload.hashes())?;
         }
-        Ok(Reply { value: settings.sink_type, index: self.store.applied_index() })
+        Ok(Reply { value: settings.sink_type(), index: self.store.applied_index() })
     }
 
     /// Returns the sink that a file's entry would update: the one with its name, or an unnamed one with its destination.
@@ -69,7 +69,7 @@ impl Sinks {
         let has_name = |sink: &&Sink| name.is_some() && sink.name.as_deref() == name;
         let has_destination = |sink: &&Sink| {
             let stored = Settings::read(&sink.sink_type);
-            sink.name.is_none() && stored.is_ok_and(|stored| stored.stored() == settings.stored())
+            sink.name.is_none() && stored.is_ok_and(|stored| stored == *settings)
         };
         Ok(sinks.iter().find(has_name).or_else(|| sinks.iter().find(has_destination)).cloned())
     }

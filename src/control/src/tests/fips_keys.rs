@@ -23,9 +23,15 @@ async fn is_reported(service: &Service, kind: KeyKind) -> bool {
 async fn a_formation_is_reported_until_the_rotation_of_that_key_is_finished() {
     let (service, cluster) = service().await;
     let formations = &service.formations;
-    formations.create(&call(), "acme", new_formation("old", EnrollmentPolicy::Controlled)).await.unwrap();
+    formations
+        .create(&call(), "acme", new_formation("old", EnrollmentPolicy::Controlled))
+        .await
+        .unwrap();
     require_fips(&service, &cluster).await;
-    formations.create(&call(), "acme", new_formation("new", EnrollmentPolicy::Controlled)).await.unwrap();
+    formations
+        .create(&call(), "acme", new_formation("new", EnrollmentPolicy::Controlled))
+        .await
+        .unwrap();
     for (field, kind, is_old) in [
         ("authority", KeyKind::FormationAuthority, true),
         ("secret", KeyKind::FormationSecret, true),

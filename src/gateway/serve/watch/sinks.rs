@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::SinkSettings;
 use peat_gateway_cdc::SinkState;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::metrics::{Series, catalog};
@@ -54,7 +54,7 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
         }));
         destinations.replace(sinks.iter().map(|SinkSample { sink, .. }| {
             let [org, id] = ids(sink);
-            ([org, id, SinkOptions::destination_kind(&sink.sink_type)], 1)
+            ([org, id, SinkSettings::kind_of(&sink.sink_type)], 1)
         }));
         states.replace(sinks.iter().map(|SinkSample { sink, cursor, .. }| {
             let [org, id] = ids(sink);

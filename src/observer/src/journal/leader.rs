@@ -1,6 +1,6 @@
 //! Connects the leader's observer to the cluster.
 
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::EventOptions;
 use peat_gateway_cluster::{Changes, Handle, ProposeError};
 use peat_gateway_control::expiry_time;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
@@ -117,7 +117,7 @@ impl Journal for LeaderJournal {
         let mut is_needed = false;
         for sink in query::sinks(&view, org, None, usize::MAX)? {
             is_needed |= sink.needs_images()
-                || !SinkOptions::of(&sink.sink_type).keep_fields.is_empty()
+                || !EventOptions::of(&sink.sink_type).keep_fields.is_empty()
                 || query::sink_decoding(&view, org, &sink.sink_id)?.is_on();
         }
         Ok(Some((newest, is_needed)))

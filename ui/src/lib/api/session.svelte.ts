@@ -64,12 +64,11 @@ class Session {
 
   async signOut(everywhere: boolean) {
     const options = { body: { everywhere } };
-    const result = await send('post', '/session/logout', {}, options)
-      .catch((problem: Problem) => {
-        // A retry finds the session already gone, which is the intended result.
-        if (problem.status !== 401) throw problem;
-        return undefined;
-      });
+    const result = await send('post', '/session/logout', {}, options).catch((problem: Problem) => {
+      // A retry finds the session already gone, which is the intended result.
+      if (problem.status !== 401) throw problem;
+      return undefined;
+    });
     this.#tabs.postMessage('out');
     if (result?.provider_logout_error)
       alert(`You are still signed in at the identity provider: ${result.provider_logout_error}`);

@@ -2,7 +2,7 @@
 //!
 //! Addresses are compared as they are written, so another name of the same server counts as another destination.
 
-use peat_gateway_api_types::{SinkOptions, SinkType};
+use peat_gateway_api_types::{EventOptions, S3Target, SinkSettings, Target};
 use peat_gateway_state::description::quoted;
 use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::record::{Redaction, Sink, SinkFilter, SinkKind};
@@ -32,22 +32,20 @@ struct Address {
 impl Address {
     /// Returns `None` for settings that this build can't read, and therefore doesn't deliver to.
     fn of(kind: &SinkKind) -> Option<Self> {
-        let mut settings = destination(kind);
-        settings[kind.name()].as_object_mut()?.remove(SinkOptions::STORED_KEY);
         let mut entries_max = u64::MAX;
-        let (server, name) = match serde_json::from_value(settings).ok()? {
-            SinkType::Nats(nats) => (nats.url, nats.subject_prefix),
-            SinkType::Kafka(kafka) => (kafka.brokers, kafka.topic),
-            SinkType::Postgres(postgres) => (postgres.url, postgres.schema),
-            SinkType::Webhook(webhook) => (webhook.url, String::new()),
-            SinkType::Redis(redis) => {
+        let (server, name) = match SinkSettings::read(kind).ok()?.target {
+            Target::Nats(nats) => (nats.sink.url, nats.sink.subject_prefix),
+            Target::Kafka(kafka) => (kafka.sink.brokers, kafka.sink.topic),
+            Target::Postgres(postgres) => (postgres.url, postgres.schema),
+            Target::Webhook(webhook) => (webhook.url, String::new()),
+            Target::Redis(redis) => {
                 entries_max = redis.maxlen.unwrap_or(entries_max);
                 (redis.url, redis.stream)
             }
-            SinkType::File(file) => match SinkOptions::of(kind).s3 {
-                Some(s3) => (s3.endpoint.unwrap_or_default(), format!("{}/{}", s3.url, file.name)),
-                None => (String::new(), file.name),
-            },
+            Target::File(file) => (String::new(), file.sink.name),
+            Target::S3(S3Target { sink, bucket, .. }) => {
+                (bucket.endpoint.unwrap_or_default(), format!("{}/{}", bucket.url, sink.name))
+            }
         };
         Some(Self { server, name: format!("{} {name}", kind.name()), entries_max })
     }
@@ -70,10 +68,10 @@ pub(super) fn effects_on_others(
     if forwarding.is_some_and(|one| trims(writer.kind, &one.settings.sink_type)) {
         risks.push("trims the stream that the audit log is forwarded to".to_owned());
     }
-    let options = SinkOptions::of(writer.kind);
+    let options = EventOptions::of(writer.kind);
     for other in neighbors(state, org, own, writer.kind)? {
         let redaction = other.redaction.clone().unwrap_or_default();
-        let other_options = SinkOptions::of(&other.sink_type);
+        let other_options = EventOptions::of(&other.sink_type);
         if may_overlap(writer.filter, &other.filter) {
             let exposed = exposures(&redaction, &other_options, writer.redaction, &options);
             let sink = label(&other);

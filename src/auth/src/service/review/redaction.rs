@@ -1,14 +1,14 @@
 //! Compares what two redactions let a destination learn.
 
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::EventOptions;
 use peat_gateway_state::record::Redaction;
 
 /// Describes each way in which a destination may learn more about a field than under the old settings.
 pub fn exposures(
     old: &Redaction,
-    old_options: &SinkOptions,
+    old_options: &EventOptions,
     new: &Redaction,
-    new_options: &SinkOptions,
+    new_options: &EventOptions,
 ) -> Vec<String> {
     let mut found = Vec::new();
     for field in old.drop.iter().chain(&old.hash).filter(|field| !new.drop.contains(field)) {

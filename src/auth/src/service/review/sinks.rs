@@ -1,6 +1,6 @@
 //! Reviews changes that let a sink deliver more, deliver it elsewhere, or lose events.
 
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::{EventOptions, FileTarget, SinkSettings, Target};
 use peat_gateway_state::command::{CreateSink, SeekSink, SeekTarget, SetSinkDecoding, UpdateSink};
 use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::record::{Decoding, GuardedAction, Redaction, Sink, SinkKind, SinkStart};
@@ -78,8 +78,8 @@ pub(super) fn update(
     // `apply` rejects the request or, for a retry, returns the earlier result.
     let Some(old) = query::sink(state, org_id, sink_id)? else { return Ok(Needs::default()) };
     let old_fields = old.redaction.clone().unwrap_or_default();
-    let old_options = SinkOptions::read(&old.sink_type).map_err(Error::internal)?;
-    let options = SinkOptions::read(sink_type.as_ref().unwrap_or(&old.sink_type));
+    let old_options = EventOptions::read(&old.sink_type).map_err(Error::internal)?;
+    let options = EventOptions::read(sink_type.as_ref().unwrap_or(&old.sink_type));
     let options = options.map_err(Error::internal)?;
 
     let fields = redaction.as_ref().unwrap_or(&old_fields);
@@ -106,7 +106,7 @@ pub(super) fn update(
         permissions.push(Operation::ExportCredentials);
         risks.push(REDIRECTS_PLAINTEXT.to_owned());
     }
-    risks.extend(earlier_deletion(&old_options, &options));
+    risks.extend(earlier_deletion(&old.sink_type, sink_type.as_ref().unwrap_or(&old.sink_type)));
     if let Some(new) = sink_type {
         risks.extend(deletion_by_move(state, &old, new)?);
         risks.extend(trims(new, &old.sink_type).then(|| "trims its stream sooner".to_owned()));
@@ -186,7 +186,7 @@ pub(super) fn decoding(state: &dyn Reader, set: &SetSinkDecoding) -> Result<Need
     let Decoding { records, decrypt, .. } = set.decoding;
     // A redaction's paths are written for one layout.
     let redacts =
-        sink.redaction.is_some() || !SinkOptions::of(&sink.sink_type).keep_fields.is_empty();
+        sink.redaction.is_some() || !EventOptions::of(&sink.sink_type).keep_fields.is_empty();
     let moves_fields = redacts && old != set.decoding;
     let what = match (decrypt && !old.decrypt, moves_fields) {
         (true, _) => "deliver decrypted content to",
@@ -206,9 +206,8 @@ pub(super) fn decoding(state: &dyn Reader, set: &SetSinkDecoding) -> Result<Need
 pub const REDIRECTS_PLAINTEXT: &str = "changes which decrypted content goes where";
 
 /// Describes a shorter retention of a file sink, which deletes delivered files.
-pub fn earlier_deletion(old: &SinkOptions, new: &SinkOptions) -> Option<String> {
-    let retention_ms = |options: &SinkOptions| options.file.as_ref()?.retention_ms;
-    let shorter = retention_ms(new).filter(|new| retention_ms(old).is_none_or(|old| *new < old));
+pub fn earlier_deletion(old: &SinkKind, new: &SinkKind) -> Option<String> {
+    let shorter = Some(retention_ms(new)).filter(|new| *new < retention_ms(old));
     shorter.map(|ms| format!("deletes the sink's files {ms} ms after their last write"))
 }
 
@@ -221,9 +220,6 @@ fn deletion_by_move(state: &dyn Reader, old: &Sink, new: &SinkKind) -> Result<Ve
     if from == to {
         return Ok(risks);
     }
-    let retention_ms = |kind: &SinkKind| {
-        SinkOptions::of(kind).file.and_then(|file| file.retention_ms).unwrap_or(u64::MAX)
-    };
     if let Some(to) = to.filter(|_| retention_ms(new) < u64::MAX) {
         risks.push(format!("applies its retention to the folder '{to}'"));
     }
@@ -241,9 +237,17 @@ fn deletion_by_move(state: &dyn Reader, old: &Sink, new: &SinkKind) -> Result<Ve
 
 /// Returns the folder of a sink that writes to the nodes' disks.
 fn local_folder(kind: &SinkKind) -> Option<String> {
-    let is_local = kind.name() == "File" && SinkOptions::of(kind).s3.is_none();
-    let destination = is_local.then(|| destination(kind))?;
-    destination["File"]["name"].as_str().map(str::to_owned)
+    local_files(kind).map(|files| files.sink.name)
+}
+
+/// Returns how long a sink keeps its files on the nodes' disks.
+fn retention_ms(kind: &SinkKind) -> u64 {
+    local_files(kind).and_then(|files| files.options.retention_ms).unwrap_or(u64::MAX)
+}
+
+fn local_files(kind: &SinkKind) -> Option<FileTarget> {
+    let Target::File(files) = SinkSettings::read(kind).ok()?.target else { return None };
+    Some(files)
 }
 
 /// Weakening a redaction needs the same permission as creating an unredacted sink with that destination.

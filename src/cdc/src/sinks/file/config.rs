@@ -2,40 +2,35 @@
 
 use std::collections::BTreeSet;
 
-pub(crate) use peat_gateway_api_types::FileSink;
-use peat_gateway_api_types::{S3Encryption, S3Options, SinkOptions};
+use peat_gateway_api_types::{FileSink, FileTarget};
 use peat_gateway_host::saved_text::trim;
-use peat_gateway_net::s3_fips_url;
 use peat_gateway_state::ids::AppId;
 use peat_gateway_state::version_gates::{DELIVERY_FROM, FIRST_VERSION};
 
 use crate::sinks::credentials::SinkCredentials;
-use crate::sinks::invalid::{check_range, check_region};
-use crate::sinks::{Invalid, Kind, NodeSettings, Server, server_url};
+use crate::sinks::invalid::check_range;
+use crate::sinks::{Invalid, Kind, NodeSettings, Server};
 
-/// The region of a bucket whose options name none.
-pub(super) const DEFAULT_REGION: &str = "us-east-1";
 /// Maximum time in ms for which the events of an object accumulate. They count as lag meanwhile.
 const INTERVAL_MS_MAX: u64 = 15 * 60_000;
 /// Maximum size in bytes of those events, which the leader keeps in memory.
 const ACCUMULATED_BYTES_MAX: u64 = 256 << 20;
-/// Maximum length of a KMS key's ID, as in the API of AWS KMS.
-const KEY_ID_BYTES_MAX: usize = 2048;
 
-impl Kind for FileSink {
+impl Kind for FileTarget {
     fn version(&self) -> u16 {
-        if self.rotate_bytes.or(self.rotate_ms).is_some() { DELIVERY_FROM } else { FIRST_VERSION }
+        if self.sink.rotate_bytes.or(self.sink.rotate_ms).is_some() {
+            DELIVERY_FROM
+        } else {
+            FIRST_VERSION
+        }
     }
 
     fn normalize(&mut self, _: &mut Option<SinkCredentials>) {
-        self.name = trim(&self.name).to_owned();
+        self.sink.name = trim(&self.sink.name).to_owned();
     }
 
     fn check(&self, _: &NodeSettings) -> Result<(), Invalid> {
-        AppId::parse_field("name", &self.name)
-            .map_err(|invalid| Invalid::new("name", invalid.0))?;
-        check_range("rotate_bytes", self.rotate_bytes, 4 << 10..=1 << 40)?;
-        check_range("rotate_ms", self.rotate_ms, 1_000..=366 * 86_400_000)
+        check_folder(&self.sink)
     }
 
     fn credential_fields(&self) -> &'static [&'static str] {
@@ -59,104 +54,28 @@ impl Kind for FileSink {
     }
 
     fn request(&self) -> String {
-        format!("append to files in {}", self.name)
+        format!("append to files in {}", self.sink.name)
     }
 }
 
-/// Validates a sink's options against its settings.
-pub(in crate::sinks) fn check_options(
-    sink: &FileSink,
-    options: &SinkOptions,
-) -> Result<(), Invalid> {
-    let file = options.file.clone().unwrap_or_default();
-    check_range("file/retention_ms", file.retention_ms, 1_000..=100 * 366 * 86_400_000)?;
-    if is_partitioned(options)
-        && (sink.rotate_bytes > Some(ACCUMULATED_BYTES_MAX)
-            || sink.rotate_ms > Some(INTERVAL_MS_MAX))
-    {
+/// Validates a folder on a disk or in a bucket.
+pub(in crate::sinks) fn check_folder(sink: &FileSink) -> Result<(), Invalid> {
+    AppId::parse_field("name", &sink.name).map_err(|invalid| Invalid::new("name", invalid.0))?;
+    check_range("rotate_bytes", sink.rotate_bytes, 4 << 10..=1 << 40)?;
+    check_range("rotate_ms", sink.rotate_ms, 1_000..=366 * 86_400_000)
+}
+
+/// Validates the rotation of a sink whose events accumulate in memory.
+pub(in crate::sinks) fn check_accumulation(sink: &FileSink) -> Result<(), Invalid> {
+    if sink.rotate_bytes > Some(ACCUMULATED_BYTES_MAX) || sink.rotate_ms > Some(INTERVAL_MS_MAX) {
         let why = "in a bucket or with partitions, rotate_bytes can be at most 256 MiB, and rotate_ms at most 15 minutes";
         return Err(Invalid::new("", why));
     }
-    let Some(s3) = &options.s3 else { return Ok(()) };
-    if !cfg!(feature = "s3") {
-        return Err(crate::sinks::missing_feature("s3"));
-    }
-    if options.file.is_some() {
-        return Err(Invalid::of(
-            "file",
-            "doesn't apply to a bucket; for a retention, give the bucket a lifecycle rule",
-        ));
-    }
-    bucket(s3)?;
-    if let Some(id) = &s3.kms_key_id {
-        if !(1..=KEY_ID_BYTES_MAX).contains(&id.len()) || !id.bytes().all(|b| b.is_ascii_graphic())
-        {
-            return Err(Invalid::of(
-                "s3/kms_key_id",
-                "must be a key's ID, alias or ARN, without spaces",
-            ));
-        }
-        if s3.sse == Some(S3Encryption::Aes256) {
-            return Err(Invalid::of(
-                "s3/kms_key_id",
-                "requires the sse 'aws:kms' or 'aws:kms:dsse'",
-            ));
-        }
-    }
-    check_region("s3/region", s3.region.as_deref())?;
-    fips_url(s3)?;
-    let url = server_url::parse(&endpoint(s3), &["http", "https"]);
-    url.map(drop).map_err(|invalid| Invalid::new("s3/endpoint", format!("s3.endpoint: {invalid}")))
+    Ok(())
 }
 
-/// Whether a file sink writes compressed objects in folders.
-pub(in crate::sinks) fn is_partitioned(options: &SinkOptions) -> bool {
-    options.s3.is_some() || options.file.as_ref().is_some_and(|file| file.partitioned)
-}
-
-/// Returns the bucket's name and the prefix, without surrounding slashes.
-pub(in crate::sinks) fn bucket(s3: &S3Options) -> Result<(&str, &str), Invalid> {
-    let path = s3.url.strip_prefix("s3://").unwrap_or_default().trim_end_matches('/');
-    let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
-    let is_segment = |text: &str| {
-        !matches!(text, "" | "." | "..")
-            && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-=".contains(&b))
-    };
-    let is_name = (3..=63).contains(&name.len())
-        && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b".-".contains(&b));
-    if is_name && path.len() <= 256 && path.split('/').all(is_segment) {
-        return Ok((name, prefix));
-    }
-    let why = "must be s3://bucket or s3://bucket/prefix, with a prefix of letters, digits, '.', '_', '-', '=' and '/'";
-    Err(Invalid::of("s3/url", why))
-}
-
-/// Returns the bucket's URL at a FIPS endpoint, if this node must use one.
-pub(super) fn fips_url(s3: &S3Options) -> Result<Option<String>, Invalid> {
-    let (name, _) = bucket(s3)?;
-    let region = s3.region.as_deref().unwrap_or(DEFAULT_REGION);
-    s3_fips_url(name, region, s3.endpoint.as_deref())
-        .map_err(|error| Invalid::new("s3/url", error.to_string()))
-}
-
-/// Whether the bucket is part of the host name. A name with a dot wouldn't match Amazon's certificate.
-pub(super) fn is_virtual_hosted(s3: &S3Options) -> bool {
-    let is_possible =
-        s3.endpoint.is_none() && bucket(s3).is_ok_and(|(name, _)| !name.contains('.'));
-    is_possible || matches!(fips_url(s3), Ok(Some(_)))
-}
-
-/// Returns the URL of the server that receives the requests.
-pub(in crate::sinks) fn endpoint(s3: &S3Options) -> String {
-    if let Ok(Some(url)) = fips_url(s3) {
-        return url;
-    }
-    let region = s3.region.as_deref().unwrap_or(DEFAULT_REGION);
-    match (&s3.endpoint, bucket(s3)) {
-        (Some(endpoint), _) => endpoint.clone(),
-        (None, Ok((name, _))) if is_virtual_hosted(s3) => {
-            format!("https://{name}.s3.{region}.amazonaws.com")
-        }
-        (None, _) => format!("https://s3.{region}.amazonaws.com"),
-    }
+/// Validates a sink's options against its settings.
+pub(in crate::sinks) fn check_options(target: &FileTarget) -> Result<(), Invalid> {
+    check_range("file/retention_ms", target.options.retention_ms, 1_000..=100 * 366 * 86_400_000)?;
+    if target.options.partitioned { check_accumulation(&target.sink) } else { Ok(()) }
 }

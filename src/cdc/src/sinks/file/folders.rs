@@ -6,11 +6,12 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use peat_gateway_api_types::FileTarget;
 use peat_gateway_state::record::Sink;
 
 use super::folder::{Folder, Member};
 use super::partitions::is_partition;
-use crate::sinks::{Settings, SinkType};
+use crate::sinks::{Settings, Target};
 
 /// Identifies a directory, whichever path leads to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -68,16 +69,13 @@ impl Folders {
 
     /// Returns `None` unless the sink writes to the nodes' disks.
     fn path_and_retention(&self, sink: &Sink) -> Option<(PathBuf, Option<Duration>)> {
-        let Settings { sink_type: SinkType::File(file), options } =
-            Settings::read(&sink.sink_type).ok()?
+        let Target::File(FileTarget { sink: file, options, .. }) =
+            &Settings::read(&sink.sink_type).ok()?.target
         else {
             return None;
         };
-        if options.s3.is_some() {
-            return None;
-        }
-        let path = self.root.join(super::folder(&file, &sink.org_id).ok()?);
-        let retention_ms = options.file.and_then(|file| file.retention_ms);
+        let path = self.root.join(super::folder(file, &sink.org_id).ok()?);
+        let retention_ms = options.retention_ms;
         Some((path, retention_ms.map(Duration::from_millis)))
     }
 

@@ -1,5 +1,4 @@
-//! The file sink: NDJSON files on the leader, one per epoch. With options, it writes `partitions` instead, to a
-//! `directory` or a `bucket`.
+//! The file sink: NDJSON files on the leader, one per epoch. With options, it writes `partitions` to a `directory` instead.
 //!
 //! ```text
 //!  <root>/<org>/<name>/00000000000000000042-00000000.ndjson    the epoch's first file
@@ -13,14 +12,12 @@
 //! lines and deduplicate by `event_id`.
 
 pub(super) mod authors;
-#[cfg(feature = "s3")]
-mod bucket;
 mod config;
 mod directory;
 mod disks;
 mod folder;
 mod folders;
-mod partitions;
+pub(super) mod partitions;
 pub(crate) mod retention;
 mod writable;
 mod writer;
@@ -36,13 +33,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::{FileSink, FileTarget};
 use peat_gateway_state::audit::CLUSTER_CHAIN;
 use peat_gateway_state::ids::OrgId;
 
 use super::{Delivery, DeliveryLimits, Destination, Failure, Invalid, Open, OpenContext, Receipt};
-pub(crate) use config::FileSink;
-pub(super) use config::{bucket, check_options, endpoint, is_partitioned};
+pub(super) use config::{check_accumulation, check_folder, check_options};
 use partitions::Partitions;
 pub(super) use writable::check_writable;
 use writer::Writer;
@@ -60,48 +56,31 @@ pub(crate) struct FileDestination {
     writer: Arc<Mutex<Writer>>,
 }
 
-impl Open for FileSink {
+impl Open for FileTarget {
     fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        open(self, &SinkOptions::default(), context)
-    }
-}
-
-/// Builds the destination for the layout and the place that the options select.
-pub(super) fn open(
-    sink: &FileSink,
-    options: &SinkOptions,
-    context: &OpenContext<'_>,
-) -> Result<Arc<dyn Destination>, Invalid> {
-    let folder = folder(sink, context.org)?;
-    match &options.s3 {
-        #[cfg(feature = "s3")]
-        Some(s3) => {
-            let bucket = bucket::Bucket::new(s3, options, &folder, context)?;
-            return Ok(Arc::new(Partitions::new(bucket, sink, options)));
+        let Self { sink, options: file, partition_by } = self;
+        let directory = context.node.file_sink_root.join(folder(sink, context.org)?);
+        let author = authors::of_writer(&context.writer);
+        if file.partitioned {
+            let store = directory::Directory { path: directory, author };
+            return Ok(disks::tracked(
+                Arc::new(Partitions::new(store, sink, *partition_by)),
+                context,
+            ));
         }
-        #[cfg(not(feature = "s3"))]
-        Some(_) => return Err(super::missing_feature("s3")),
-        None => {}
+        // A file expires as a whole, so one that is written indefinitely would never expire.
+        let age_ms = [sink.rotate_ms, file.retention_ms.map(|ms| ms / FILES_PER_RETENTION)]
+            .into_iter()
+            .flatten()
+            .min();
+        let writer = Writer::new(directory, context.epoch, author)
+            .with_rotation(sink.rotate_bytes, age_ms.map(Duration::from_millis));
+        Ok(disks::tracked(Arc::new(FileDestination::new(writer)), context))
     }
-    let directory = context.node.file_sink_root.join(folder);
-    let file = options.file.clone().unwrap_or_default();
-    let author = authors::of_writer(&context.writer);
-    if file.partitioned {
-        let store = directory::Directory { path: directory, author };
-        return Ok(disks::tracked(Arc::new(Partitions::new(store, sink, options)), context));
-    }
-    // A file expires as a whole, so one that is written indefinitely would never expire.
-    let age_ms = [sink.rotate_ms, file.retention_ms.map(|ms| ms / FILES_PER_RETENTION)]
-        .into_iter()
-        .flatten()
-        .min();
-    let writer = Writer::new(directory, context.epoch, author)
-        .with_rotation(sink.rotate_bytes, age_ms.map(Duration::from_millis));
-    Ok(disks::tracked(Arc::new(FileDestination::new(writer)), context))
 }
 
 /// Returns `<org>/<name>`.
-fn folder(sink: &FileSink, org: &OrgId) -> Result<String, Invalid> {
+pub(super) fn folder(sink: &FileSink, org: &OrgId) -> Result<String, Invalid> {
     for component in [org.as_str(), &sink.name] {
         // Valid IDs contain no path separators or dots. The name of the cluster's audit chain is
         // reserved, so it would fail validation.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use peat_gateway_api_types::{FileSink, SinkOptions};
+use peat_gateway_api_types::FileSink;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::Epoch;
 use peat_gateway_state::record::SinkKind;
@@ -57,7 +57,7 @@ impl Shared {
     fn partitions(&self, rotate_ms: u64) -> Arc<dyn Destination> {
         let sink =
             FileSink { name: "events".into(), rotate_bytes: None, rotate_ms: Some(rotate_ms) };
-        Arc::new(Partitions::new(self.clone(), &sink, &SinkOptions::default()))
+        Arc::new(Partitions::new(self.clone(), &sink, None))
     }
 
     fn start(&self, rotate_ms: u64) -> (Arc<MemoryJournal>, Run) {

@@ -16,7 +16,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
-use peat_gateway_api_types::{FileSink, Partitioning, SinkOptions};
+use peat_gateway_api_types::{FileSink, Partitioning};
 use peat_gateway_crypto::sha256;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use time::OffsetDateTime;
@@ -25,7 +25,7 @@ use crate::sinks::event_log::fingerprint;
 use crate::sinks::{Delivery, DeliveryLimits, Destination, Failure, Receipt};
 
 /// The suffix of every object.
-pub(super) const SUFFIX: &str = ".ndjson.gz";
+pub(in crate::sinks) const SUFFIX: &str = ".ndjson.gz";
 /// How long events accumulate, unless the sink has `rotate_ms`.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
 /// How many bytes of events accumulate before compression, unless the sink has `rotate_bytes`.
@@ -42,7 +42,7 @@ const COLLECTION_BYTES_MAX: usize = 200;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// A place that stores objects.
-pub(super) trait Store: Send + Sync {
+pub(in crate::sinks) trait Store: Send + Sync {
     /// Stores an object durably under a relative path, completely or not at all.
     fn put(
         &self,
@@ -52,7 +52,7 @@ pub(super) trait Store: Send + Sync {
 }
 
 /// Writes batches to a store.
-pub(super) struct Partitions<S> {
+pub(in crate::sinks) struct Partitions<S> {
     store: S,
     interval: Duration,
     bytes: usize,
@@ -62,12 +62,12 @@ pub(super) struct Partitions<S> {
 }
 
 impl<S: Store> Partitions<S> {
-    pub(super) fn new(store: S, sink: &FileSink, options: &SinkOptions) -> Self {
+    pub(in crate::sinks) fn new(store: S, sink: &FileSink, by: Option<Partitioning>) -> Self {
         Self {
             store,
             interval: sink.rotate_ms.map_or(DEFAULT_INTERVAL, Duration::from_millis),
             bytes: sink.rotate_bytes.unwrap_or(DEFAULT_BYTES) as usize,
-            by_collection: options.partition_by != Some(Partitioning::Date),
+            by_collection: by != Some(Partitioning::Date),
             stored: Mutex::default(),
         }
     }
@@ -156,7 +156,7 @@ fn objects(batch: &[Delivery], by_collection: bool) -> io::Result<Vec<(String, V
 }
 
 /// Whether an object has such a name.
-pub(super) fn is_object_name(name: &str) -> bool {
+pub(in crate::sinks) fn is_object_name(name: &str) -> bool {
     let parts = name.strip_suffix(SUFFIX).and_then(|stem| stem.split_once('-'));
     parts.is_some_and(|(sequence, digest)| {
         sequence.len() == 20 && sequence.parse::<u64>().is_ok() && is_hex_id(digest)
@@ -164,12 +164,12 @@ pub(super) fn is_object_name(name: &str) -> bool {
 }
 
 /// Whether a text is 64 bits in hex.
-pub(super) fn is_hex_id(text: &str) -> bool {
+pub(in crate::sinks) fn is_hex_id(text: &str) -> bool {
     text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// Whether a folder of the layout has such a name.
-pub(super) fn is_partition(name: &str) -> bool {
+pub(in crate::sinks) fn is_partition(name: &str) -> bool {
     name.starts_with("collection=") || name.starts_with("date=")
 }
 

@@ -28,7 +28,7 @@ fn sink(id: &str, folder: &str, file_options: &Value) -> Sink {
     Sink {
         sink_id: SinkId::parse(id).unwrap(),
         org_id: OrgId::from_trusted("acme"),
-        sink_type: Settings::new(sink_type, options).stored(),
+        sink_type: Settings::new(sink_type, options).unwrap().stored(),
         enabled: true,
         created_at: 1000,
         revision: 1,

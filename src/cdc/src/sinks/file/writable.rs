@@ -8,8 +8,7 @@ use std::time::Duration;
 use peat_gateway_state::ids::OrgId;
 use tokio::sync::Semaphore;
 
-use super::config::FileSink;
-use super::folder;
+use super::{FileSink, folder};
 use crate::sinks::{Invalid, NodeSettings};
 
 /// Size of the test file. A full volume may still have room for an empty one.

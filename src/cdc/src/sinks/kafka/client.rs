@@ -6,13 +6,12 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::KafkaTarget;
 use peat_gateway_state::ids::{AppId, OrgId};
 use tokio::sync::{Mutex, mpsc};
 
 use super::availability::Availability;
 use super::compaction::Compaction;
-use super::config::KafkaSink;
 use super::inspector::{self, Inspector};
 use super::monitor::Monitor;
 use super::producer::{ProduceError, Producer};
@@ -50,38 +49,29 @@ struct Brokers {
     outbound: Option<(PeriodicCheck, Inspector)>,
 }
 
-impl Open for KafkaSink {
+impl Open for KafkaTarget {
     fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        open(self, &SinkOptions::default(), context)
+        let Self { sink, options: kafka, .. } = self;
+        let connection = settings::connection(self, context)?;
+        let template = Template(sink.topic.clone());
+        let format = Format::of(sink, kafka.omit_schema, context.payload);
+        // A late duplicate is harmful only if the records form a table. It may be from an earlier round of the sink.
+        let sink_id = context.writer.split('/').next().filter(|_| format != Format::Patches);
+        let producer =
+            Producer::new(&connection, sink.compression.unwrap_or_default(), kafka, sink_id);
+        Ok(Arc::new(Brokers {
+            org: context.org.clone(),
+            format,
+            writer: Mutex::new((Availability::default(), producer)),
+            monitor: Monitor::new(&connection, &template, context, sink_id),
+            compaction: Mutex::new(Compaction::new(&connection)),
+            outbound: PeriodicCheck::new(context, self.hosts())
+                .map(|check| (check, Inspector::new(&connection))),
+            stale: Mutex::default(),
+            template,
+            connection,
+        }))
     }
-}
-
-/// Builds the destination without connecting.
-pub(in crate::sinks) fn open(
-    sink: &KafkaSink,
-    options: &SinkOptions,
-    context: &OpenContext<'_>,
-) -> Result<Arc<dyn Destination>, Invalid> {
-    let connection = settings::connection(sink, options, context)?;
-    let template = Template(sink.topic.clone());
-    let kafka = options.kafka.clone().unwrap_or_default();
-    let format = Format::of(sink, kafka.omit_schema, context.payload);
-    // A late duplicate is harmful only if the records form a table. It may be from an earlier round of the sink.
-    let sink_id = context.writer.split('/').next().filter(|_| format != Format::Patches);
-    let producer =
-        Producer::new(&connection, sink.compression.unwrap_or_default(), &kafka, sink_id);
-    Ok(Arc::new(Brokers {
-        org: context.org.clone(),
-        format,
-        writer: Mutex::new((Availability::default(), producer)),
-        monitor: Monitor::new(&connection, &template, context, sink_id),
-        compaction: Mutex::new(Compaction::new(&connection)),
-        outbound: PeriodicCheck::new(context, sink.hosts())
-            .map(|check| (check, Inspector::new(&connection))),
-        stale: Mutex::default(),
-        template,
-        connection,
-    }))
 }
 
 impl Destination for Brokers {

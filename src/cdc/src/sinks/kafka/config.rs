@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use peat_gateway_api_types::KafkaTarget;
 pub(crate) use peat_gateway_api_types::{KafkaSink, SaslMechanism};
 use peat_gateway_config::addresses::{check_brokers, listed};
 use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::ids::NAME_BYTES_MAX;
 use peat_gateway_state::version_gates::{COVERAGE_FROM, DELIVERY_FROM, IMAGES_FROM};
 
+use crate::sinks::credential_check::{aws_credential_fields, check_aws_credentials, require_login};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::{Invalid, Kind, NodeSettings, Server};
 
@@ -37,11 +39,11 @@ pub(in crate::sinks) fn servers(brokers: &str) -> Vec<Server> {
     listed(brokers).into_iter().filter_map(parse).collect()
 }
 
-impl Kind for KafkaSink {
+impl Kind for KafkaTarget {
     fn version(&self) -> u16 {
-        if self.topic.contains(COLLECTION) {
+        if self.sink.topic.contains(COLLECTION) {
             COVERAGE_FROM
-        } else if self.compression.is_some() || self.envelope.is_some() {
+        } else if self.sink.compression.is_some() || self.sink.envelope.is_some() {
             IMAGES_FROM
         } else {
             DELIVERY_FROM
@@ -49,16 +51,17 @@ impl Kind for KafkaSink {
     }
 
     fn normalize(&mut self, credentials: &mut Option<SinkCredentials>) {
-        self.topic = trim(&self.topic).to_owned();
-        self.brokers = listed(&self.brokers).join(",");
+        self.sink.topic = trim(&self.sink.topic).to_owned();
+        self.sink.brokers = listed(&self.sink.brokers).join(",");
         // Persist the TLS requirement, so that later credentials without certificates aren't sent in plaintext.
         if credentials.as_ref().is_some_and(SinkCredentials::has_certificates) {
-            self.tls = Some(true);
+            self.sink.tls = Some(true);
         }
     }
 
     fn check(&self, node: &NodeSettings) -> Result<(), Invalid> {
         let longest = self
+            .sink
             .topic
             .replace(FORMATION, &"a".repeat(NAME_BYTES_MAX))
             .replace(COLLECTION, &"a".repeat(COLLECTION_BYTES_MAX));
@@ -72,20 +75,29 @@ impl Kind for KafkaSink {
             );
             return Err(Invalid::of("topic", &why));
         }
-        check_brokers(&brokers(self, node)?)
+        check_brokers(&brokers(&self.sink, node)?)
             .map_err(|error| Invalid::new("brokers", error.to_string()))
     }
 
     fn credential_fields(&self) -> &'static [&'static str] {
-        &["user", "password"]
+        match self.options.msk_iam_region {
+            Some(_) => aws_credential_fields(self.access),
+            None => &["user", "password"],
+        }
     }
 
     fn accepts_certificates(&self) -> bool {
-        self.uses_tls()
+        self.options.msk_iam_region.is_some() || self.sink.uses_tls()
     }
 
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
-        match (credentials.login()?, self.sasl) {
+        if self.options.msk_iam_region.is_some() {
+            return check_aws_credentials(self.access, credentials);
+        }
+        if self.options.oauth_token_url.is_some() {
+            return require_login(credentials, "the OAuth client ID and secret");
+        }
+        match (credentials.login()?, self.sink.sasl) {
             (Some(_), None) => Err(Invalid::of(
                 "user",
                 "requires the sink's sasl setting: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
@@ -98,17 +110,23 @@ impl Kind for KafkaSink {
     }
 
     fn servers(&self) -> BTreeSet<String> {
-        self.brokers
-            .split(',')
-            .map(|broker| format!("{broker} {} {:?}", self.uses_tls(), self.sasl))
-            .collect()
+        let Self { sink, options, access } = self;
+        // The method is part of each entry, because the brokers never see a client secret or a secret access key.
+        let method = (
+            sink.sasl,
+            &options.oauth_token_url,
+            &options.msk_iam_region,
+            access.aws_node_identity,
+        );
+        let entry = |broker| format!("{broker} {} {method:?}", sink.uses_tls());
+        sink.brokers.split(',').map(entry).collect()
     }
 
     fn hosts(&self) -> Vec<Server> {
-        servers(&self.brokers)
+        servers(&self.sink.brokers)
     }
 
     fn request(&self) -> String {
-        format!("produce to {}", self.topic)
+        format!("produce to {}", self.sink.topic)
     }
 }

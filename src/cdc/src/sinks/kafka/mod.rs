@@ -50,8 +50,6 @@ mod tokens;
 #[cfg(feature = "kafka")]
 mod topic;
 
-#[cfg(feature = "kafka")]
-pub(super) use client::open;
 pub(crate) use config::KafkaSink;
 pub(super) use config::{COLLECTION, FORMATION, brokers, servers};
 pub(super) use options::check_options;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::KafkaTarget;
 use peat_gateway_net::trust;
 use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
 
-use super::config::{KafkaSink, SaslMechanism, brokers};
+use super::config::{SaslMechanism, brokers};
 use super::tokens::Tokens;
 use crate::sinks::tls::{Tls, chain_pem};
 use crate::sinks::{Failure, Invalid, OpenContext};
@@ -49,12 +49,11 @@ impl Connection {
 
 /// Returns the brokers' addresses and the security settings.
 pub(super) fn connection(
-    sink: &KafkaSink,
-    options: &SinkOptions,
+    target: &KafkaTarget,
     context: &OpenContext<'_>,
 ) -> Result<Connection, Invalid> {
-    let kafka = options.kafka.clone().unwrap_or_default();
-    let tokens = Tokens::new(options, context)?;
+    let KafkaTarget { sink, options: kafka, .. } = target;
+    let tokens = Tokens::new(target, context)?;
     let mut connection =
         Connection { config: ClientConfig::new(), tokens: tokens.map(Arc::new) }.with(SETTINGS);
     let settings = &mut connection.config;
@@ -89,7 +88,7 @@ pub(super) fn connection(
                 .set("sasl.password", password)
         }
     };
-    settings.extend(kafka.properties);
+    settings.extend(kafka.properties.clone());
     Ok(connection)
 }
 

@@ -12,7 +12,7 @@ use aws_sigv4::http_request::{
 use aws_sigv4::sign::v4::SigningParams;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::KafkaTarget;
 use peat_gateway_host::causes::chain;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{StatusCode, Url};
@@ -61,15 +61,14 @@ struct Token {
 impl Tokens {
     /// Returns `None` if the sink doesn't authenticate with tokens.
     pub(super) fn new(
-        options: &SinkOptions,
+        KafkaTarget { options: kafka, access, .. }: &KafkaTarget,
         context: &OpenContext<'_>,
     ) -> Result<Option<Self>, Invalid> {
-        let Some(kafka) = &options.kafka else { return Ok(None) };
         let issuer = if let Some(url) = &kafka.oauth_token_url {
             let tls = Tls::read(context.credentials)?.with_system_cas();
             let url = server_url::parse(url, &["http", "https"])?;
             let client =
-                Box::new(HttpClient::new(url, options.route, tls, RESPONSE_TIMEOUT, context)?);
+                Box::new(HttpClient::new(url, access.route, tls, RESPONSE_TIMEOUT, context)?);
             let fields =
                 [("scope", &kafka.oauth_scope), ("audience", &kafka.oauth_audience)].into_iter();
             let fields = fields
@@ -78,7 +77,7 @@ impl Tokens {
             Issuer::OAuth { client, form, credentials: Box::new(context.credentials.clone()) }
         } else if let Some(region) = kafka.msk_iam_region.clone() {
             Issuer::Msk {
-                identity: aws::Identity::new(&region, options, context.credentials)?,
+                identity: aws::Identity::new(&region, *access, context.credentials)?,
                 region,
             }
         } else {

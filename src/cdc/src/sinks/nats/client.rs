@@ -8,7 +8,7 @@ use async_nats::header::NATS_MESSAGE_ID;
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::{self, ErrorCode};
 use futures_util::future::BoxFuture;
-use peat_gateway_api_types::NatsOptions;
+use peat_gateway_api_types::NatsTarget;
 use peat_gateway_state::ids::AppId;
 use tokio::sync::{OnceCell, mpsc};
 
@@ -16,7 +16,7 @@ use super::checkpoint::Tracker;
 use super::connection::{self, Connection};
 use super::domains::Domains;
 use super::target::{LANES, Target};
-use super::{NatsSink, inspection, subject};
+use super::{inspection, subject};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::outbound::PeriodicCheck;
 use crate::sinks::{
@@ -36,43 +36,35 @@ struct NatsDestination {
     connection: OnceCell<Connection>,
 }
 
-impl Open for NatsSink {
+impl Open for NatsTarget {
     fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        open(self, NatsOptions::default(), context)
+        let Self { sink, options } = self;
+        let url = Some(&sink.url).filter(|url| !url.is_empty()).or(context.node.nats_url.as_ref());
+        let why = "no NATS server is configured; set the sink's url or PEAT_CDC_NATS_URL";
+        let outbound = PeriodicCheck::new(context, self.hosts());
+        let target = Target {
+            url: url.ok_or_else(|| Invalid::new("url", why))?.clone(),
+            org: context.org.clone(),
+            prefix: sink.subject_prefix.clone(),
+            replicas: context.node.nats_stream_replicas.max(1),
+            ignores_discovered: outbound.is_some(),
+            options: options.clone(),
+        };
+        // The sink may have been saved before the ingress was enabled.
+        super::config::check_reserved(&sink.subject_prefix, context.node)?;
+        connection::options(context.credentials)?;
+        let credentials = context.credentials.clone();
+        let cloudevents = sink.cloudevents;
+        Ok(Arc::new(NatsDestination {
+            tracker: Tracker::new(context, &subject::wildcard(&target)),
+            domains: Domains::new(target.options.domain.clone()),
+            target,
+            credentials,
+            cloudevents,
+            outbound,
+            connection: OnceCell::new(),
+        }))
     }
-}
-
-/// Builds the destination without connecting.
-pub(in crate::sinks) fn open(
-    sink: &NatsSink,
-    options: NatsOptions,
-    context: &OpenContext<'_>,
-) -> Result<Arc<dyn Destination>, Invalid> {
-    let url = Some(&sink.url).filter(|url| !url.is_empty()).or(context.node.nats_url.as_ref());
-    let why = "no NATS server is configured; set the sink's url or PEAT_CDC_NATS_URL";
-    let outbound = PeriodicCheck::new(context, sink.hosts());
-    let target = Target {
-        url: url.ok_or_else(|| Invalid::new("url", why))?.clone(),
-        org: context.org.clone(),
-        prefix: sink.subject_prefix.clone(),
-        replicas: context.node.nats_stream_replicas.max(1),
-        ignores_discovered: outbound.is_some(),
-        options,
-    };
-    // The sink may have been saved before the ingress was enabled.
-    super::config::check_reserved(&sink.subject_prefix, context.node)?;
-    connection::options(context.credentials)?;
-    let credentials = context.credentials.clone();
-    let cloudevents = sink.cloudevents;
-    Ok(Arc::new(NatsDestination {
-        tracker: Tracker::new(context, &subject::wildcard(&target)),
-        domains: Domains::new(target.options.domain.clone()),
-        target,
-        credentials,
-        cloudevents,
-        outbound,
-        connection: OnceCell::new(),
-    }))
 }
 
 impl NatsDestination {

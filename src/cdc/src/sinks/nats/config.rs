@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use peat_gateway_api_types::NatsOptions;
-pub(crate) use peat_gateway_api_types::NatsSink;
+use peat_gateway_api_types::{NatsOptions, NatsTarget};
 use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
 use peat_gateway_state::version_gates::{DELIVERY_FROM, FIRST_VERSION};
@@ -16,16 +15,16 @@ use crate::sinks::{Invalid, Kind, NodeSettings, Server, fips, server_url};
 /// The port of a URL that has none.
 const DEFAULT_PORT: u16 = 4222;
 
-impl Kind for NatsSink {
+impl Kind for NatsTarget {
     fn version(&self) -> u16 {
-        if self.cloudevents { DELIVERY_FROM } else { FIRST_VERSION }
+        if self.sink.cloudevents { DELIVERY_FROM } else { FIRST_VERSION }
     }
 
     fn normalize(&mut self, credentials: &mut Option<SinkCredentials>) {
         let had_user = credentials.as_ref().is_some_and(|given| given.user.is_some());
-        let urls = trim(&self.url).split(',');
+        let urls = trim(&self.sink.url).split(',');
         let urls: Vec<_> = urls.map(|url| server_url::without_login(url, credentials)).collect();
-        self.url = urls.join(",");
+        self.sink.url = urls.join(",");
         // As for the NATS CLI, a login without a password is a token.
         if let Some(given) = credentials
             && !had_user
@@ -37,21 +36,21 @@ impl Kind for NatsSink {
     }
 
     fn check(&self, node: &NodeSettings) -> Result<(), Invalid> {
-        server_url::check_length(&self.url)?;
-        for server in self.url.split_terminator(',') {
+        server_url::check_length(&self.sink.url)?;
+        for server in self.sink.url.split_terminator(',') {
             let url = server_url::parse(server.trim(), &["nats", "tls"])?;
             if !matches!(url.path(), "" | "/") || url.query().is_some() {
                 let why = "must be nats://host:port or tls://host:port, or a comma-separated list of these";
                 return Err(server_url::invalid(why));
             }
         }
-        if self.subject_prefix.len() > SINK_TEXT_BYTES_MAX
-            || !self.subject_prefix.split('.').all(is_token)
+        if self.sink.subject_prefix.len() > SINK_TEXT_BYTES_MAX
+            || !self.sink.subject_prefix.split('.').all(is_token)
         {
             let why = "must be dot-separated tokens of letters, digits, '_' and '-'";
             return Err(Invalid::of("subject_prefix", why));
         }
-        check_reserved(&self.subject_prefix, node)
+        check_reserved(&self.sink.subject_prefix, node)
     }
 
     fn credential_fields(&self) -> &'static [&'static str] {
@@ -86,15 +85,15 @@ impl Kind for NatsSink {
     }
 
     fn servers(&self) -> BTreeSet<String> {
-        self.url.split(',').map(server_url::origin).collect()
+        self.sink.url.split(',').map(server_url::origin).collect()
     }
 
     fn hosts(&self) -> Vec<Server> {
-        self.url.split(',').filter_map(|url| server_url::server(url, DEFAULT_PORT)).collect()
+        self.sink.url.split(',').filter_map(|url| server_url::server(url, DEFAULT_PORT)).collect()
     }
 
     fn request(&self) -> String {
-        format!("publish with subject prefix {}", self.subject_prefix)
+        format!("publish with subject prefix {}", self.sink.subject_prefix)
     }
 }
 

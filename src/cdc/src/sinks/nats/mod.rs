@@ -37,9 +37,6 @@ mod target;
 #[cfg(feature = "nats")]
 mod tests;
 
-#[cfg(feature = "nats")]
-pub(super) use client::open;
-pub(crate) use config::NatsSink;
 pub(super) use config::check_options;
 #[cfg(feature = "nats")]
 pub use shared::NatsConnection;

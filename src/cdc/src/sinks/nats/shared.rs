@@ -2,9 +2,9 @@
 
 use async_nats::Client;
 use async_nats::jetstream::Context;
+use peat_gateway_api_types::{NatsOptions, NatsSink, NatsTarget};
 use peat_gateway_crypto::tls;
 
-use super::NatsSink;
 use super::connection::{self, Connection};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::{Kind, validate_credentials};
@@ -24,14 +24,15 @@ impl NatsConnection {
         credentials: SinkCredentials,
     ) -> Result<Self, String> {
         tls::install_provider();
-        let mut sink =
+        let sink =
             NatsSink { subject_prefix: String::new(), url: url.to_owned(), cloudevents: false };
+        let mut target = NatsTarget { sink, options: NatsOptions::default() };
         let mut credentials = Some(credentials);
-        sink.normalize(&mut credentials);
-        let credentials = validate_credentials(credentials.unwrap_or_default(), &sink)
+        target.normalize(&mut credentials);
+        let credentials = validate_credentials(credentials.unwrap_or_default(), &target)
             .map_err(|error| error.to_string())?;
         let options = connection::options(&credentials).map_err(|error| error.to_string())?;
-        let connection = Connection::connect(&sink.url, domain, options.name(name)).await;
+        let connection = Connection::connect(&target.sink.url, domain, options.name(name)).await;
         connection.map(Self).map_err(|failure| failure.reason)
     }
 

@@ -44,6 +44,6 @@ mod text;
 #[cfg(feature = "postgres")]
 mod verifier;
 
-pub(crate) use config::{PostgresSink, database, lacks_ssl_mode, upgraded};
+pub(crate) use config::{database, lacks_ssl_mode, upgraded};
 #[cfg(feature = "postgres")]
 pub use reader::PostgresReader;

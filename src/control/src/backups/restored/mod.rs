@@ -9,7 +9,7 @@ mod release;
 use std::path::PathBuf;
 
 use peat_gateway_api_types::ReleaseEffect;
-use peat_gateway_cdc::sinks::{Kind as _, Settings};
+use peat_gateway_cdc::sinks::Settings;
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::query::{
     all_formations, is_held, reopened_rotations, restore_state, unconfirmed_certificates,
@@ -124,7 +124,7 @@ fn effect(sink: Sink) -> ReleaseEffect {
     };
     text.clone_into(&mut effect.effect);
     effect.destination =
-        Settings::read(&sink.sink_type).map(|one| one.request()).unwrap_or_default();
+        Settings::read(&sink.sink_type).map(|one| one.kind().request()).unwrap_or_default();
     effect.org_id = sink.org_id.to_string();
     effect.sink_id = sink.sink_id.to_string();
     effect.name = sink.name;

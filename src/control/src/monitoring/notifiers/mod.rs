@@ -14,11 +14,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_api_types::{
-    NotifierBody, NotifierTest, NotifierView, OpenProblem, SinkOptions, WebhookSink,
+    NotifierBody, NotifierTest, NotifierView, OpenProblem, SinkOptions, SinkType, WebhookSink,
 };
 use peat_gateway_cdc::attempt_log;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
-use peat_gateway_cdc::sinks::{Destination, NodeSettings, OpenContext, Settings, SinkType};
+use peat_gateway_cdc::sinks::{Destination, NodeSettings, OpenContext, Settings, Target};
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::{chain_name, chain_target};
@@ -265,26 +265,26 @@ impl Notifiers {
             let detail = "url is required for a new notifier, and together with credentials";
             return kept.ok_or_else(|| Error::field(code::INVALID_SETTINGS, "/url", detail));
         };
-        let given = webhook(url.expose().trim()).stored();
+        let given = webhook(url.expose().trim());
         let mut credentials = body.credentials.map(sink_credentials);
         let checked = checked_settings(
             &self.sink_settings,
             call,
             chain_name(owner),
-            &given,
+            given,
             SinkOptions::default(),
             None,
             &mut credentials,
         );
         let destination =
             checked.map_err(|error| Error { pointer: Some("/url".to_owned()), ..error })?;
-        let SinkType::Webhook(WebhookSink { url, .. }) = &destination.sink_type else {
+        let Target::Webhook(WebhookSink { url, .. }) = &destination.target else {
             return Err(Error::internal("a webhook was normalized to another type"));
         };
         if let Some(names) = &body.keep_credentials {
             let old = stored.as_ref().map(|old| old.credentials.clone()).unwrap_or_default();
             let old_url = stored.as_ref().map_or(url.as_str(), |old| old.url.expose());
-            let before = Settings::new(webhook(old_url), SinkOptions::default());
+            let before = Settings::from(webhook(old_url));
             let kept = StoredCredentials { credentials: &old, settings: &before };
             let merged = kept.keep(names, credentials, &destination)?;
             // The URL is a secret too, and another CA could vouch for another server.
@@ -338,7 +338,7 @@ impl Notifiers {
         let (endpoint, _) = stored.ok_or_else(|| Error::not_found("notifier", &notifier.name))?;
         let org = OrgId::from_trusted(chain_name(owner));
         let context = OpenContext::standalone(&org, &endpoint.credentials, &self.sink_settings);
-        let opened = webhook(endpoint.url.expose()).open(&context);
+        let opened = Settings::from(webhook(endpoint.url.expose())).open(&context);
         opened.map_err(|invalid| Error::field(code::INVALID_SETTINGS, "/url", invalid.why))
     }
 }

@@ -4,17 +4,19 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use object_store::path::Path;
-use peat_gateway_api_types::{S3Options, SinkOptions};
+use peat_gateway_api_types::S3Target;
 use peat_gateway_s3 as s3;
 use peat_gateway_s3::Cause;
 use serde_json::json;
 
 use super::config::{self, DEFAULT_REGION};
-use super::partitions::Store;
+use crate::sinks::file::partitions::Partitions;
+use crate::sinks::file::partitions::Store;
 use crate::sinks::outbound::HttpClient;
 use crate::sinks::tls::Tls;
 use crate::sinks::{
-    Failure, FailureClass, Invalid, OpenContext, RESPONSE_TIMEOUT, aws, retry_after, server_url,
+    Destination, Failure, FailureClass, Invalid, Open, OpenContext, RESPONSE_TIMEOUT, aws, file,
+    retry_after, server_url,
 };
 
 /// An upload gets the usual time for a response, and one more second for each this many bytes.
@@ -22,8 +24,15 @@ const BYTES_PER_SECOND_MIN: usize = 256 << 10;
 /// Maximum time for an upload of any size.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(300);
 
+impl Open for S3Target {
+    fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+        let bucket = Bucket::new(self, &file::folder(&self.sink, context.org)?, context)?;
+        Ok(Arc::new(Partitions::new(bucket, &self.sink, self.partition_by)))
+    }
+}
+
 /// A folder in a bucket.
-pub(super) struct Bucket {
+struct Bucket {
     bucket: s3::Bucket,
     folder: String,
     client: HttpClient,
@@ -32,9 +41,8 @@ pub(super) struct Bucket {
 
 impl Bucket {
     /// Builds the client without connecting. `folder` follows the prefix in the options.
-    pub(super) fn new(
-        s3: &S3Options,
-        options: &SinkOptions,
+    fn new(
+        S3Target { bucket: s3, access, .. }: &S3Target,
         folder: &str,
         context: &OpenContext<'_>,
     ) -> Result<Self, Invalid> {
@@ -46,8 +54,8 @@ impl Bucket {
         let url = server_url::parse(&endpoint, &["http", "https"])?;
         let tls = Tls::read(context.credentials)?;
         let tls = if url.scheme() == "https" { tls.or_aws_authorities()? } else { tls };
-        let client = HttpClient::new(url, options.route, tls.rustls(), UPLOAD_TIMEOUT, context)?;
-        let identity = aws::Identity::new(region, options, context.credentials)?;
+        let client = HttpClient::new(url, access.route, tls.rustls(), UPLOAD_TIMEOUT, context)?;
+        let identity = aws::Identity::new(region, *access, context.credentials)?;
         let encryption = json!(s3.sse);
         let settings = s3::Settings {
             name,
