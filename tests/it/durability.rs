@@ -81,8 +81,7 @@ fn power_cuts(kind: FileSystem) {
             }
             for (node, disk) in cluster.nodes.iter_mut().zip(&disks) {
                 node.kill();
-                disk.unmount().expect("the file system can be unmounted");
-                disk.mount().expect("the file system can be mounted again");
+                disk.remount().expect("the file system can be mounted again");
             }
             cluster.start_all();
             cluster.wait_ready().await;

@@ -66,14 +66,22 @@ impl Disk {
         Ok(disk)
     }
 
-    /// Mounts the image on a loop device, also after a power cut.
-    pub fn mount(&self) -> Result<(), String> {
-        // `mount -o loop` would reuse the image's previous device. A mount namespace that another program created
-        // in the meantime keeps that device alive, along with the file system that was shut down.
+    /// Mounts what has survived a power cut.
+    pub fn remount(&self) -> Result<(), String> {
+        self.unmount()?;
+        // A mount namespace that another program has created keeps the old file system alive. When that one ends, it
+        // writes its stale blocks to the image, so the new one gets a copy.
+        let copy = self.image.with_extension("copy");
+        run(Command::new("cp").arg("--sparse=always").arg(&self.image).arg(&copy))?;
+        std::fs::rename(copy, &self.image).map_err(|error| error.to_string())?;
+        self.mount()
+    }
+
+    fn mount(&self) -> Result<(), String> {
         let device = output(Command::new("losetup").args(["--find", "--show"]).arg(&self.image))?;
         let mut mount = Command::new("mount");
         if self.kind == FileSystem::Xfs {
-            // For the same reason xfs may still know the image's UUID.
+            // xfs may still know the UUID from before a power cut.
             mount.args(["-o", "nouuid"]);
         }
         let mounted = run(mount.arg(device.trim()).arg(&self.mount));
@@ -138,8 +146,7 @@ impl Disk {
         written.expect("the image is writable");
     }
 
-    /// Unmounts the file system, and keeps its image.
-    pub fn unmount(&self) -> Result<(), String> {
+    fn unmount(&self) -> Result<(), String> {
         run(Command::new("umount").arg(&self.mount))
     }
 }
