@@ -46,7 +46,7 @@ type Records = BTreeMap<Identity, RecoveryRecord>;
 
 struct Written {
     name: String,
-    /// The version that the destination reported afterward.
+    /// The version that the destination reported afterward. `None` if the file was already gone.
     version: Option<String>,
     content: Content,
     keys: Keys,
@@ -81,7 +81,7 @@ impl Writer {
         let Some(written) = &self.written else { return true };
         let Ok(snapshot) = self.checkpoints.store.read_local().await else { return false };
         let reader = snapshot.reader();
-        found.versions.get(&written.name) == written.version.as_ref()
+        written.is_stored_as(found.versions.get(&written.name))
             && merged(&self.sightings, &found.sightings) == self.sightings
             && self.keys(reader).is_ok_and(|keys| keys == written.keys)
             && recovery_destinations(reader).ok() == written.content.destinations
@@ -104,8 +104,8 @@ impl Writer {
         let prefix = file::prefix(settings.seal_domain);
         let name = file::name(&prefix, settings.cluster_id, &store.node_id());
         let stored = self.find(&name).await?;
-        let written = self.written.as_ref().and_then(|written| written.version.as_ref());
-        let is_in_place = written.is_some() && stored.as_ref().map(|one| &one.version) == written;
+        let version = stored.as_ref().map(|one| &one.version);
+        let is_in_place = self.written.as_ref().is_some_and(|one| one.is_stored_as(version));
         if let Some(stored) = stored.filter(|_| !is_in_place)
             && let Some(earlier) = self.read_earlier(stored, &prefix, settings.cluster_id).await?
         {
@@ -217,6 +217,11 @@ impl Writer {
 }
 
 impl Written {
+    /// Whether the destination's file, which has this `version` unless it is missing, is the one that was written.
+    fn is_stored_as(&self, version: Option<&String>) -> bool {
+        version.is_some() && version == self.version.as_ref()
+    }
+
     fn is_same(&self, new: &Content, keys: &Keys) -> bool {
         let old = &self.content;
         old.records == new.records
@@ -294,4 +299,23 @@ fn identity(RecoveryRecord { org_id, app_id, mesh_id, fact, .. }: &RecoveryRecor
         RecoveryFact::Erasure(document, _) => document.to_string(),
     };
     Identity { mesh: format!("{org_id}/{app_id}/{mesh_id}"), rank: fact.rank(), subject }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_that_was_removed_as_soon_as_it_was_written_is_not_in_place() {
+        let written = |version| Written {
+            name: String::new(),
+            version,
+            content: Content::default(),
+            keys: Keys { active: String::new(), rewrap_index: None, rewrapped_at: None },
+        };
+        let version = "1".to_owned();
+        assert!(written(Some(version.clone())).is_stored_as(Some(&version)));
+        assert!(!written(Some(version.clone())).is_stored_as(None));
+        assert!(!written(None).is_stored_as(None));
+    }
 }
