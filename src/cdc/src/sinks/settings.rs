@@ -113,6 +113,16 @@ impl Settings {
         Ok(())
     }
 
+    /// Prepares the type in an update of these settings that has no password, so that a stored user isn't taken for one.
+    pub fn keep_user(&self, mut given: SinkType) -> SinkType {
+        if let SinkType::Redis(new) = &mut given
+            && let Target::Redis(stored) = &self.target
+        {
+            redis::keep_user(new, stored);
+        }
+        given
+    }
+
     /// Builds the destination without connecting, because the server may be down at startup.
     ///
     /// # Errors

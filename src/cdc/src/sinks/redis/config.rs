@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 pub(crate) use peat_gateway_api_types::RedisSink;
-use peat_gateway_api_types::SinkType;
 use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
 use peat_gateway_state::version_gates::{DELIVERY_FROM, REPAIR_FROM};
@@ -11,18 +10,13 @@ use peat_gateway_state::version_gates::{DELIVERY_FROM, REPAIR_FROM};
 use super::address::{self, Address};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::invalid::check_range;
-use crate::sinks::{Invalid, Kind, NodeSettings, Server, Settings, Target, server_url};
+use crate::sinks::{Invalid, Kind, NodeSettings, Server, server_url};
 
-impl Settings {
-    /// Prepares the type in an update of these settings that has no password. In `redis://word@host`, the word is normally a
-    /// password. If it is the stored user, which clients send back, it remains the user.
-    pub fn keep_user(&self, mut given: SinkType) -> SinkType {
-        if let (SinkType::Redis(new), Target::Redis(old)) = (&mut given, &self.target)
-            && let Ok(Address { user: Some(user), .. }) = Address::parse(&old.url)
-        {
-            new.url = address::mark_user(&new.url, &user);
-        }
-        given
+/// In `redis://word@host`, the word is normally a password. If it is the `stored` user, which clients send back, it remains
+/// the user.
+pub(in crate::sinks) fn keep_user(given: &mut RedisSink, stored: &RedisSink) {
+    if let Ok(Address { user: Some(user), .. }) = Address::parse(&stored.url) {
+        given.url = address::mark_user(&given.url, &user);
     }
 }
 

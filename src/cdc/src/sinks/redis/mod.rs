@@ -27,4 +27,4 @@ mod errors;
 mod sentinel;
 
 pub(crate) use config::RedisSink;
-pub(super) use config::database;
+pub(super) use config::{database, keep_user};
