@@ -79,7 +79,7 @@ const EXCEPTIONS: &[Exception] = &[
     },
     Exception {
         libraries: &["async-nats", "rdkafka", "tokio-postgres", "tokio-postgres-rustls"],
-        users: Some(&["bench", "cdc", "ingress"]),
+        users: Some(&["bench", "cdc", "control"]),
         reason: "these clients authenticate with their own code, and librdkafka also has its own TLS",
     },
     Exception {
@@ -119,7 +119,7 @@ const RESTRICTED_CODE: &[(&str, &[&str], &str)] = &[
     ("SecretKey::generate", &[], "use `random::fill`"),
     (".verifying_key()", &[], "use `ed25519::KeyPair`"),
     (".verify_strict(", &[], "use `ed25519::verify`"),
-    ("encrypt_with_counter_nonce", &["src/keys/src/stream.rs"], "use `aead::encrypt`"),
+    ("encrypt_with_counter_nonce", &[], "use `aead::encrypt`"),
     (
         "openssl::",
         &["src/identity/src/saml/encryption.rs", "src/identity/src/saml/keys.rs"],

@@ -8,7 +8,7 @@ use rustls::SignatureScheme;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 
 use super::signatures::{EXPONENT, HASHES, MESSAGE, streamed, vector};
-use crate::cluster_token::{Form, Token};
+use crate::cluster_token::Token;
 use crate::signature::{Curve, RsaPadding, RsaSigner, verify_curve, verify_rsa};
 use crate::streamed_signature::{PublicKey, Scheme};
 use crate::{aead, ed25519, kdf, mac, mode, random, sha256, tls};
