@@ -122,12 +122,17 @@ pub(super) async fn migrate(upgrader: VersionUpgrader<'_>, exit: &Exit) {
             read(core, upgrader.versions.reads, Consistency::default(), QUERY_TIMEOUT).await
             && let Some(version) = version_below(&view)
         {
-            let members = status::members(core, QUERY_TIMEOUT).await.into_iter();
-            let members = members.map(|member| (member.peer_address, member.versions));
-            if let Some(reason) = objection(version, members.collect()) {
+            let members = status::members(core, QUERY_TIMEOUT).await;
+            // A voter that takes entries but doesn't respond here may still run an earlier build.
+            let voters = members.iter().filter(|member| member.voter);
+            let has_quorum = 2 * voters.clone().filter(|voter| voter.versions.is_some()).count()
+                > voters.count();
+            let builds = members.into_iter().map(|member| (member.peer_address, member.versions));
+            if let Some(reason) = objection(version, builds.collect()) {
                 return exit.fail(reason);
             }
-            if core.leader() == Some(core.node_id())
+            if has_quorum
+                && core.leader() == Some(core.node_id())
                 && let Err(error) = upgrader.raise_to(upgrader.own_actor(), FLOOR_VERSION).await
             {
                 tracing::warn!(%error, "could not migrate the data; retrying");
