@@ -16,7 +16,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 /// Imports records of the single-node gateway.
 ///
 /// Returns one result per record, in the same order. A record that was imported before is never imported again, so
-/// the request can be repeated without an idempotency key. Requires cluster version 8.
+/// the request can be repeated without an idempotency key.
 #[utoipa::path(
     post,
     path = "/cluster/import",

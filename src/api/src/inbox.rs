@@ -173,7 +173,7 @@ async fn decide(api: &Api, call: Call, one: DeviceDecision) -> (u64, DecisionRes
     (index, DecisionResult { org_id, app_id, public_key, status: status.as_u16(), code, detail })
 }
 
-/// Reverses a denial, so that the device is pending again. Requires cluster version 7.
+/// Reverses a denial, so that the device is pending again.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/reopen",

@@ -8,7 +8,7 @@ use utoipa::openapi::schema::AnyOfBuilder;
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 use utoipa::{PartialSchema, ToSchema};
 
-/// Further settings of a sink. An update replaces all of them. Requires cluster version 9.
+/// Further settings of a sink. An update replaces all of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct SinkOptions {
@@ -26,7 +26,7 @@ pub struct SinkOptions {
     #[serde(default, skip_serializing_if = "Not::not")]
     pub presence: bool,
     /// Whether the tombstones of a deleted formation have a `reason` although the sink predates cluster version 9. Any
-    /// other option implies this. Requires cluster version 10.
+    /// other option implies this.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub deletion_reasons: bool,
     /// Whether a sink with `s3` or `kafka.msk_iam_region` signs its requests with the AWS identity of the nodes instead
@@ -34,11 +34,11 @@ pub struct SinkOptions {
     #[serde(default, skip_serializing_if = "Not::not")]
     pub aws_node_identity: bool,
     /// How a sink with `s3` or `kafka.oauth_token_url` reaches that server. The default is `proxy`, or `direct` for a sink
-    /// that predates cluster version 10. Requires that version.
+    /// that predates cluster version 10.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route: Option<SinkRoute>,
     /// The folders of a sink with `s3` or `file.partitioned`: `collection` (the default) for `collection=…/date=…/`, or
-    /// `date` for `date=…/`. Requires cluster version 10.
+    /// `date` for `date=…/`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition_by: Option<Partitioning>,
     /// For a `Kafka` sink.
@@ -131,11 +131,10 @@ pub struct KafkaOptions {
     /// The scope to request from `oauth_token_url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oauth_scope: Option<String>,
-    /// The audience to request from `oauth_token_url`. Requires cluster version 10.
+    /// The audience to request from `oauth_token_url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oauth_audience: Option<String>,
     /// SASL extensions that accompany the token, such as Confluent Cloud's `logicalCluster` and `identityPoolId`.
-    /// Requires cluster version 10.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub oauth_extensions: BTreeMap<String, String>,
     /// Enables IAM authentication to Amazon MSK in this region, which implies TLS. The credentials' `user`, `password`
@@ -196,10 +195,10 @@ pub struct S3Options {
     /// The bucket's region. Defaults to `us-east-1`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
-    /// The server-side encryption to request. By default, the bucket's own setting applies. Requires cluster version 10.
+    /// The server-side encryption to request. By default, the bucket's own setting applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sse: Option<S3Encryption>,
-    /// The ID, alias or ARN of the KMS key for server-side encryption, which implies `aws:kms`. Requires cluster version 10.
+    /// The ID, alias or ARN of the KMS key for server-side encryption, which implies `aws:kms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kms_key_id: Option<String>,
 }

@@ -186,7 +186,7 @@ pub struct PresenceUpdate {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heartbeat_collection: Option<String>,
     /// For a device: the node ID or endpoint ID of the device that it succeeds. It inherits the settings and the history
-    /// of that one, but not its certificate or its revocation. Requires cluster version 10.
+    /// of that one, but not its certificate or its revocation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
     /// With `replaces`: whether only the key is new, so that the device still has the old one's documents.

@@ -168,15 +168,15 @@ pub struct EnrollmentBody {
     /// Whether an enrolled device receives the formation secret, which is required to join the mesh.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shares_secret: Option<bool>,
-    /// The devices from which the gateway accepts changes. Requires cluster version 6.
+    /// The devices from which the gateway accepts changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mesh_access: Option<Access>,
     /// Whether certificates that the mesh's authority signed elsewhere are adopted on first contact. Default: true
-    /// for a formation that is created with a `genesis`. Requires cluster version 8.
+    /// for a formation that is created with a `genesis`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub adopts_certificates: Option<bool>,
     /// Allows the single-node gateway's enrollment request, which has no signature, until this Unix time in ms: at
-    /// most 90 days from now. 0 turns it off. Requires cluster version 8.
+    /// most 90 days from now. 0 turns it off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unsigned_until: Option<u64>,
 }
@@ -205,7 +205,7 @@ pub struct FormationBody {
     #[schema(value_type = Option<String>, write_only)]
     pub genesis: Option<SecretText>,
     /// The base64 key of an existing peat-node mesh (`PEAT_NODE_SHARED_KEY`), instead of `genesis`.
-    /// `mesh_access` then defaults to `secret`. Requires cluster version 8.
+    /// `mesh_access` then defaults to `secret`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, write_only)]
     pub shared_key: Option<SecretText>,
@@ -214,7 +214,7 @@ pub struct FormationBody {
     pub device_app_id: Option<String>,
     /// Use the port that formations share, `PEAT_MESH_SHARED_PORT`, instead of a dedicated one. Every device then
     /// needs a certificate: `mesh_access` must be `certified`, which becomes the default, and `static_peers` must
-    /// be empty. Can't be changed later. Requires cluster version 8.
+    /// be empty. Can't be changed later.
     #[serde(default, skip_serializing_if = "is_default")]
     pub shared_port: bool,
 }

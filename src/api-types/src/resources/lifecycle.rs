@@ -68,7 +68,7 @@ pub struct ScimTrust {
     pub trusted: bool,
     /// Unix time in ms at which the trust ends, unless the provider sends a request and the token is still valid.
     pub trusted_until: u64,
-    /// Unix time in ms of the provider's last request, to within an hour; null before cluster version 9.
+    /// Unix time in ms of the provider's last request, to within an hour.
     pub contacted_at: Option<u64>,
     /// How long the directory is trusted without a request, in ms.
     pub trust_ms: u64,

@@ -20,7 +20,7 @@ pub struct PeerView {
     pub node_id: Option<String>,
     /// The addresses at which the node was last reached.
     pub addresses: Vec<String>,
-    /// Whether the node is connected to the gateway. Always false before cluster version 7.
+    /// Whether the node is connected to the gateway.
     pub connected: bool,
     /// Unix time in ms at which the current connection to the gateway began; null while
     /// disconnected.

@@ -9,7 +9,7 @@ use super::formation_settings::decode_stored;
 use crate::SignInMethod;
 
 /// The idle timeouts, the sign-in notice, the classification banner and the FIPS requirement. Null stands for the
-/// default. An update keeps the omitted ones, and requires cluster version 11.
+/// default. An update keeps the omitted ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 #[non_exhaustive]

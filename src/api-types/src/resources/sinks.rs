@@ -81,7 +81,7 @@ pub struct Credentials {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_key: Option<String>,
     /// The key for the fields in `redact.hash`: at least 16 bytes. Sinks with the same key produce the same
-    /// hashes. If omitted, a sink keeps its key, or gets a generated one. Requires cluster version 8.
+    /// hashes. If omitted, a sink keeps its key, or gets a generated one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hash_key: Option<String>,
 }
@@ -143,7 +143,7 @@ impl From<Start> for SinkStart {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SinkBody {
-    /// A human-readable name: at most 128 bytes, unique in the organization. Requires cluster version 7.
+    /// A human-readable name: at most 128 bytes, unique in the organization.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The kind of destination, with its settings.
@@ -211,7 +211,7 @@ pub struct SinkPatch {
     /// How subsequent events describe their documents. `state` requires strict order and cluster version 8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub payload: Option<PayloadView>,
-    /// Replaces both lists of redacted fields; `{}` ends redaction. Requires cluster version 8.
+    /// Replaces both lists of redacted fields; `{}` ends redaction.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redact: Option<RedactedFields>,
 }

@@ -105,7 +105,7 @@ impl SinkCredentials {
         self.fields().any(|(field, _)| !["signing_secret", "ca", "hash_key"].contains(&field))
     }
 
-    /// Whether the credentials include certificates, which builds before cluster version 6 can't read.
+    /// Whether the credentials include certificates.
     pub fn has_certificates(&self) -> bool {
         self.fields().any(|(field, _)| TLS_FIELDS.contains(&field))
     }

@@ -38,7 +38,7 @@ pub(crate) fn encrypt(
     Ok(Encrypted { nonce: *nonce.as_ref(), ciphertext: std::mem::take(&mut buffer) })
 }
 
-/// Not approved. Only clusters below version 11 need it.
+/// Not approved. Only tests need it.
 pub(crate) fn encrypt_with_nonce(
     key: &[u8; KEY_BYTES],
     nonce: &[u8; NONCE_BYTES],

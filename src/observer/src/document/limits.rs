@@ -11,7 +11,7 @@ use super::event;
 /// Maximum size of a change or saved form that can be journaled.
 pub(crate) const EVENT_BYTES_MAX: usize = 16 << 20;
 /// Maximum memory for an Automerge document's clocks. Released peat-mesh versions create a new actor for each update,
-/// and so would reach it after 46,000 updates. Before cluster version 8, a change that exceeds it is rejected.
+/// and so would reach it after 46,000 updates.
 pub(super) const CLOCKS_BYTES_MAX: usize = 512 << 20;
 
 /// Why a received change or snapshot can't be added to the document.
