@@ -315,7 +315,7 @@ mod tests {
         };
         let version = "1".to_owned();
         assert!(written(Some(version.clone())).is_stored_as(Some(&version)));
-        assert!(!written(Some(version.clone())).is_stored_as(None));
+        assert!(!written(Some(version)).is_stored_as(None));
         assert!(!written(None).is_stored_as(None));
     }
 }
