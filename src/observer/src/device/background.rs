@@ -1,4 +1,7 @@
 //! Holds the lists that find nothing to a tenth of a link's time.
+//!
+//! A check of 1,000 unchanged tracks would otherwise fill a 9.6 kbit/s link for minutes, and every live write would
+//! queue up behind it.
 
 use std::time::Duration;
 

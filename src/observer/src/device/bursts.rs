@@ -1,5 +1,8 @@
 //! Infers from a device's messages whether it has reached its limit of 100 pushes. It then drops writes of any document,
 //! and says nothing about that.
+//!
+//! An application writes 300 documents at once, and its device pushes the first 100. Without this module, the formation
+//! would be `complete` without the other 200 until the periodic check, hours later.
 
 use std::ops::Add;
 use std::time::{Duration, Instant};

@@ -1,4 +1,7 @@
 //! Runs a device's checks: sends their requests one at a time, and times those out.
+//!
+//! A device whose circuit breaker has opened keeps its connection and pushes nothing, just like an idle one. Only a
+//! missing list tells them apart, so a spot check asks for one small document between checks.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

@@ -1,4 +1,7 @@
 //! Detects a link whose traffic is far out of proportion to its device's changes.
+//!
+//! A loop of requests and offers loses no data, so no status would show it. On a metered link, the first sign would be
+//! the bill.
 
 use std::time::Duration;
 

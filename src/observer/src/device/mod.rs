@@ -60,8 +60,6 @@ pub(crate) use tracker::{DeviceSummary, OPENING_TIME};
 
 /// How long the index is kept after its last use. Devices tend to reconnect together.
 const INDEX_RETENTION: Duration = Duration::from_secs(300);
-/// How long the status waits for a device that is redialed, or that was connected to the previous leader.
-pub(crate) const RECONNECT_TIME: Duration = timing::POLL_INTERVAL.saturating_mul(3);
 
 /// What to do on a device's link.
 #[derive(Debug, PartialEq, Eq)]
@@ -134,7 +132,8 @@ impl Devices {
     pub(crate) fn restore(&mut self, key: PublicKey, summary: DeviceSummary, now: Instant) {
         let tracker = self.tracker(key, now);
         let is_awaited = summary.report.is_checking;
-        tracker.awaited_until = is_awaited.then(|| now + RECONNECT_TIME);
+        let round_trip = Duration::from_millis(summary.report.round_trip_ms.unwrap_or(0));
+        tracker.awaited_until = is_awaited.then(|| now + timing::reconnect_time(round_trip));
         tracker.doubts.add_probable_loss(now, summary.outstanding);
         tracker.account.report = summary.report;
         tracker.account.heard_at = summary.heard_at;

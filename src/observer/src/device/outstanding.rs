@@ -1,5 +1,8 @@
 //! The documents that a device has announced and that the gateway hasn't stored.
 //!
+//! A device announces a change, and drives out of range before it has sent it. If that knowledge ended with the
+//! connection, the formation would be `complete` without the change.
+//!
 //! The observation updates a document's entry after every message about it, from what it did with the message. An entry
 //! ends only when the document is committed or deleted, or when the device turns out not to have it any more.
 

@@ -2,6 +2,10 @@
 //!
 //! By their number or their size, such updates can look like a burst that a slow link has spread out. But a burst has
 //! many documents, or repeats one as fast as the device's cooldown allows.
+//!
+//! Updates that have queued up behind a list arrive together too. If they counted, each check would cause the next. If
+//! no update counted during a list, a real burst at that time would go unnoticed. So a list explains only as many as the
+//! document's rhythm has had time for.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -20,14 +24,24 @@ const DOCUMENTS_MAX: usize = 90;
 pub(super) enum Timing {
     Sporadic,
     Periodic,
-    /// It may have waited behind a list. Such pushes arrive together, and would make each check cause the next.
+    /// It may have waited behind a list.
     Delayed,
+}
+
+/// A document's last push.
+#[derive(Clone, Copy)]
+struct Push {
+    arrived_at: Instant,
+    /// When the device must have sent it, if it has kept its rhythm.
+    sent_at: Instant,
+    /// The time between its last two pushes that no list had delayed, if that was a rhythm.
+    period: Option<Duration>,
 }
 
 /// When a device last pushed a new version of each document.
 #[derive(Default)]
 pub(super) struct Rhythm {
-    pushed_at: HashMap<DocumentKey, Instant>,
+    pushes: HashMap<DocumentKey, Push>,
     /// Until when pushes may have waited behind a list.
     delayed_until: Option<Instant>,
 }
@@ -35,19 +49,31 @@ pub(super) struct Rhythm {
 impl Rhythm {
     /// Records a push of a new version.
     pub(super) fn record_push(&mut self, document: &DocumentKey, now: Instant) -> Timing {
-        if self.pushed_at.len() >= DOCUMENTS_MAX {
+        if self.pushes.len() >= DOCUMENTS_MAX {
             return Timing::Sporadic;
         }
-        match self.pushed_at.insert(document.clone(), now) {
-            Some(_) if Some(now) <= self.delayed_until => Timing::Delayed,
-            Some(previous) if now - previous >= PERIOD_MIN => Timing::Periodic,
-            _ => Timing::Sporadic,
+        let may_have_waited = Some(now) <= self.delayed_until;
+        let first = Push { arrived_at: now, sent_at: now, period: None };
+        let Some(last) = self.pushes.get_mut(document) else {
+            self.pushes.insert(document.clone(), first);
+            return Timing::Sporadic;
+        };
+        let period = last.period.unwrap_or(PERIOD_MIN);
+        // The period may vary, so half of it suffices.
+        let due_at = last.sent_at + (period / 2).max(PERIOD_MIN);
+        if may_have_waited && due_at <= now {
+            last.sent_at = (last.sent_at + period).min(now);
+            last.arrived_at = now;
+            return Timing::Delayed;
         }
+        let period = Some(now - last.arrived_at).filter(|period| *period >= PERIOD_MIN);
+        *last = Push { period, ..first };
+        if period.is_some() { Timing::Periodic } else { Timing::Sporadic }
     }
 
     /// Whether the device has pushed a new version in the last few seconds.
     pub(super) fn is_writing(&self) -> bool {
-        !self.pushed_at.is_empty()
+        !self.pushes.is_empty()
     }
 
     /// Records that a list is arriving, whose queue may last until this time.
@@ -57,13 +83,14 @@ impl Rhythm {
 
     /// Forgets the documents that have become quiet.
     pub(super) fn record_round(&mut self, now: Instant) {
-        self.pushed_at.retain(|_, at| now - *at <= PERIOD_MAX);
-        self.pushed_at.shrink_to(2 * self.pushed_at.len());
+        self.pushes.retain(|_, last| now - last.arrived_at <= PERIOD_MAX);
+        self.pushes.shrink_to(2 * self.pushes.len());
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::Timing::{Delayed, Periodic, Sporadic};
     use super::*;
 
     /// Returns how many pushes are periodic if each document is pushed twice.
@@ -75,7 +102,7 @@ mod tests {
             rhythm.record_round(now);
             for number in 0..documents {
                 let key = DocumentKey::from_trusted(format!("tracks:{number}"));
-                count += usize::from(rhythm.record_push(&key, now) == Timing::Periodic);
+                count += usize::from(rhythm.record_push(&key, now) == Periodic);
             }
         }
         count
@@ -90,16 +117,13 @@ mod tests {
     }
 
     #[test]
-    fn list_explains_only_the_repeated_pushes_that_directly_follow_it() {
+    fn list_explains_only_as_many_pushes_as_it_can_have_delayed() {
         let mut rhythm = Rhythm::default();
         let key = DocumentKey::from_trusted("tracks:1".to_owned());
         let start = Instant::now();
         rhythm.record_list(start + Duration::from_secs(1));
-        let timings = [0, 1, 2000, 2001]
+        let timings = [0, 500, 501, 502, 503, 2000, 2001]
             .map(|ms| rhythm.record_push(&key, start + Duration::from_millis(ms)));
-        assert_eq!(
-            timings,
-            [Timing::Sporadic, Timing::Delayed, Timing::Periodic, Timing::Sporadic]
-        );
+        assert_eq!(timings, [Sporadic, Delayed, Delayed, Delayed, Sporadic, Periodic, Sporadic]);
     }
 }

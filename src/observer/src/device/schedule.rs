@@ -1,4 +1,7 @@
 //! How soon one check of all documents may follow another. The less there is in doubt, the longer it waits.
+//!
+//! If every sign of a loss started a check, a device that writes a dozen documents each minute would list all of its
+//! thousands each minute. If only signs did, a write that leaves none would never arrive.
 
 use std::time::{Duration, Instant};
 

@@ -306,7 +306,7 @@ fn new_leader_is_not_complete_until_the_devices_of_its_predecessor_could_have_re
     let now = Instant::now();
     devices.restore(KEY, summary, now);
     assert!(devices.summarize(0, now)[0].1.report.is_checking);
-    assert!(!devices.summarize(0, now + RECONNECT_TIME)[0].1.report.is_checking);
+    assert!(!devices.summarize(0, now + timing::RECONNECT_TIME)[0].1.report.is_checking);
     assert!(!devices.is_active());
 }
 

@@ -19,3 +19,12 @@ pub(crate) const PUSH_DELAY: Duration = PUSH_COOLDOWN.saturating_add(Duration::f
 pub(crate) const SPREAD_TIME: Duration = POLL_INTERVAL.saturating_mul(2);
 /// How long a device may keep a connection whose peer has died. Its timeout starts with its next keep-alive.
 pub(crate) const CONNECTION_LINGER: Duration = IDLE_TIMEOUT.saturating_add(POLL_INTERVAL);
+/// How long a device on a local network takes to connect again.
+pub(crate) const RECONNECT_TIME: Duration = POLL_INTERVAL.saturating_mul(3);
+/// How long the handshake takes on a slow link, in round trips: 20 s at 9.6 kbit/s, where one takes at least 600 ms.
+const HANDSHAKE_ROUND_TRIPS: u32 = 32;
+
+/// Returns how long the status waits for a device that is redialed, or that was connected to the previous leader.
+pub(super) fn reconnect_time(round_trip: Duration) -> Duration {
+    RECONNECT_TIME + round_trip.saturating_mul(HANDSHAKE_ROUND_TRIPS).min(IDLE_TIMEOUT)
+}

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use automerge::transaction::Transactable;
 use automerge::{ActorId, AutoCommit, Automerge, ObjType, ROOT};
 use peat_gateway_mesh::frame::{Frame, FrameKind};
+use peat_gateway_state::command::EventBody;
 use tokio::sync::Semaphore;
 
 use super::harness::{Harness, LINK, app, device, everything, key, written};
@@ -68,7 +69,8 @@ async fn document_on_hold_can_be_deleted() {
     harness.settled().await;
     harness.settled().await;
     let stored = harness.journal.stored.lock().unwrap();
-    assert_eq!(stored.events.len(), 2, "a change and a tombstone");
+    let bodies = Vec::from_iter(stored.events.iter().map(|(_, _, event)| &event.body));
+    assert!(matches!(bodies[..], [EventBody::Change { .. }, EventBody::Tombstone]), "{bodies:?}");
 }
 
 #[tokio::test]

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::fake_journal::{FakeJournal, Mode, SECRET};
 use super::observer::{Observer, WAIT_TIMEOUT, app, node, org, put, static_peer};
-use crate::device::RECONNECT_TIME;
+use crate::device::timing::RECONNECT_TIME;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn five_hundred_documents_updates_and_deletions_arrive_and_a_failover_repeats_no_event() {

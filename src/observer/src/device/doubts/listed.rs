@@ -4,8 +4,9 @@
 //! or its probe makes up for that in a document that changes regularly. If the device is updating other documents, those
 //! that it listed meanwhile are listed again once it pauses.
 //!
-//! The status waits for a repetition only if it has waited for the last check, and then only for the first
-//! one. Each further one waits twice as long as the last, so no pattern of writes keeps a device listing.
+//! The status waits for the first repetition: at once if it has waited for the check, and otherwise only when the
+//! repetition is overdue. A fleet's recurring checks would else keep its formation from ever being `complete`.
+//! Each further one waits twice as long as the last, so no pattern of writes keeps a device listing.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -17,10 +18,14 @@ use crate::memory::{Charge, MemoryBudget, Usage};
 const ENTRY_BYTES: usize = 24;
 /// Maximum number of times that the waits double. The recurring check comes earlier than that.
 const DOUBLINGS_MAX: u32 = 12;
+/// How long the doubt from a background check's list may last before the status shows it.
+const BACKGROUND_GRACE: Duration = POLL_INTERVAL.saturating_mul(4);
 
 /// The progress of the repetition that the status waits for.
 #[derive(Clone, Copy, Eq, PartialEq)]
 enum Awaited {
+    /// It follows a check in the background, and becomes pending once it is overdue.
+    Tolerated,
     /// It starts if any document is in doubt.
     Pending,
     Arriving,
@@ -99,13 +104,18 @@ impl Listed {
         self.recent.drain(..self.recent.partition_point(|(at, _)| now > *at + window));
         self.recent.shrink_to(2 * self.recent.len());
         self.since = (!self.doubted.is_empty()).then(|| self.since.unwrap_or(now));
+        let is_overdue = self.since.is_some_and(|since| now >= since + BACKGROUND_GRACE);
+        if is_overdue && self.awaited == Some(Awaited::Tolerated) {
+            self.awaited = Some(Awaited::Pending);
+        }
         self.charge.set((self.recent.len() + self.doubted.len()) * ENTRY_BYTES);
     }
 
     /// Records that a check of all documents has started, and whether the status waits for it.
     pub(in crate::device) fn record_check_start(&mut self, is_awaited: bool) {
         self.repeats = 0;
-        self.awaited = (is_awaited || self.is_urgent()).then_some(Awaited::Pending);
+        let is_urgent = is_awaited || self.is_urgent();
+        self.awaited = Some(if is_urgent { Awaited::Pending } else { Awaited::Tolerated });
     }
 
     /// Records that no list is arriving.
@@ -124,7 +134,11 @@ impl Listed {
 
     /// Whether the status waits for a repetition, or for its end.
     pub(super) fn is_urgent(&self) -> bool {
-        self.awaited.is_some_and(|awaited| awaited == Awaited::Arriving || !self.doubted.is_empty())
+        match self.awaited {
+            None | Some(Awaited::Tolerated) => false,
+            Some(Awaited::Pending) => !self.doubted.is_empty(),
+            Some(Awaited::Arriving) => true,
+        }
     }
 
     /// Takes the documents to list again, if the device has paused or they have waited for `patience`.
@@ -141,7 +155,7 @@ impl Listed {
         }
         self.since = None;
         self.repeats += 1;
-        self.awaited = self.awaited.map(|_| Awaited::Arriving);
+        self.awaited = self.is_urgent().then_some(Awaited::Arriving);
         Some(std::mem::take(&mut self.doubted))
     }
 
@@ -210,12 +224,12 @@ mod tests {
     }
 
     #[test]
-    fn lists_of_a_background_check_are_repeated_alike_but_never_urgent() {
+    fn lists_of_a_background_check_are_repeated_alike_but_urgent_only_once_overdue() {
         for period in 1..120 {
             let writes = |round| round % period == 10 % period;
             let Outcome { repeated, urgent } = run_check(false, true, writes);
             assert_eq!(repeated, run(true, writes).repeated, "every {period} s");
-            assert_eq!(urgent, [0; 0], "every {period} s");
+            assert_eq!(urgent, Vec::from_iter(31..=repeated[0]), "every {period} s");
         }
     }
 

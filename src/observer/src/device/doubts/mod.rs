@@ -6,7 +6,7 @@
 //! | Doubt | Scope | Removed by | Status |
 //! |---|---|---|---|
 //! | [`Pushed`] | A document | A probe | `complete` |
-//! | [`Listed`] | A document | Another list | That of its check, until the first of those |
+//! | [`Listed`] | A document | Another list | `catching_up` until the first of those, after a background check only once that is overdue |
 //! | Possible loss | All documents | A check | `complete` |
 //! | Probable loss | All documents | A check | `catching_up` |
 //!

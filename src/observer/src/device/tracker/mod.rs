@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_state::ids::DocumentKey;
 
+use super::Action;
 use super::account::Account;
 use super::bursts::{Activity, Bursts, Limit};
 use super::check::{Check, Index, Response};
@@ -20,8 +21,7 @@ use super::meter::{Meter, Pace, Sample, Traffic};
 use super::outstanding::Outstanding;
 use super::positions::Held;
 use super::rhythm::Rhythm;
-use super::timing::{IDLE_TIMEOUT, POLL_INTERVAL, PUSH_COOLDOWN, SPREAD_TIME};
-use super::{Action, RECONNECT_TIME};
+use super::timing::{IDLE_TIMEOUT, POLL_INTERVAL, PUSH_COOLDOWN, SPREAD_TIME, reconnect_time};
 use crate::memory::MemoryBudget;
 use crate::moment::Moment;
 use crate::reply::LinkId;
@@ -282,7 +282,7 @@ impl Tracker {
     /// Records that the gateway closes the link. The device is still there, and may have writes that it couldn't push.
     fn record_redial(&mut self, now: Instant) {
         self.was_redialed = true;
-        self.awaited_until = Some(now + RECONNECT_TIME);
+        self.awaited_until = Some(now + reconnect_time(self.meter.round_trip()));
         self.doubts.add_probable_loss(now, 0);
     }
 

@@ -1,4 +1,7 @@
 //! Chooses the cheapest request that removes a device's doubts, and decides when the link can afford it. (ADR 0073)
+//!
+//! If each event sent its own request, a burst during a check would start a second one, whose list would look like
+//! another burst. So events only record doubt, and this is the one place that turns it into requests.
 
 use std::time::{Duration, Instant};
 

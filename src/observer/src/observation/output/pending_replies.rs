@@ -1,4 +1,7 @@
 //! Holds back each reply until every change that it mentions is committed.
+//!
+//! A device never offers a change again once the gateway has acknowledged it. If the leader failed between the reply
+//! and the commit, nothing would announce that change to the next one.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,8 +1,11 @@
 //! Tracks when a formation is observed, because only that time counts toward an expiry or an absence. (ADR 0062)
+//!
+//! Otherwise, a cluster that was down for a day would expire, at its start, every document that its devices had kept
+//! updating.
 
 use peat_gateway_state::record::Uptime;
 
-use crate::device::RECONNECT_TIME;
+use crate::device::timing::RECONNECT_TIME;
 
 /// Minimum interval between two stored records, in ms.
 const RECORD_INTERVAL_MS_MIN: u64 = 1_000;

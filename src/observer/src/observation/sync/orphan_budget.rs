@@ -1,4 +1,7 @@
 //! Limits the memory for changes whose ancestors are missing: per link, per formation and per node.
+//!
+//! Such changes can't be stored until their ancestors arrive. A device that never sends those would otherwise fill the
+//! leader's memory.
 
 use std::sync::Arc;
 

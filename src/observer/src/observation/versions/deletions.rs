@@ -1,4 +1,8 @@
 //! Deletions as versions: tombstones, the gateway's own deletions, and what brings a document back. (ADR 0062)
+//!
+//! A relay that was offline during a deletion returns with its copy, and another delivers a tombstone that is older
+//! than the last write. Applied in the order of arrival, the first would resurrect the document, and the second would
+//! hide a write.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;

@@ -1,4 +1,7 @@
 //! Carries what is known about a device's documents over to its next key. (ADR 0072)
+//!
+//! Otherwise, a writer with a new key would look like a stranger, and its next write would mark each of its documents
+//! as diverged.
 
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::query::all_former_keys;

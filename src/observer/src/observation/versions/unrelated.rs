@@ -1,4 +1,7 @@
 //! Gathers the evidence about a version with a separate history, and carries out the rule's decision.
+//!
+//! A latest-only document starts a new history with each write, so Automerge can't order two versions. If the last to
+//! arrive won, a lagging relay would roll the document back.
 
 use std::cmp::Ordering;
 

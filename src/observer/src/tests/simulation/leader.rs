@@ -9,9 +9,11 @@ use peat_gateway_api_types::CompletenessStatus;
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_state::Outcome;
-use peat_gateway_state::command::{AppendChanges, DocumentBatch, RowForm, SequencedEvent};
+use peat_gateway_state::command::{
+    AppendChanges, DocumentBatch, Extension, RowForm, SequencedEvent, SetPolicies,
+};
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
-use peat_gateway_state::record::LinkSettings;
+use peat_gateway_state::record::{CollectionPolicy, LinkSettings};
 use prometheus::Registry;
 use tokio::sync::{Semaphore, watch};
 
@@ -147,6 +149,16 @@ impl Leader {
         let mut settings = LinkSettings::default();
         settings.formation.check_requested_at = Some(now.unix_ms);
         self.observation.devices.set_settings(settings);
+    }
+
+    /// Sets the policy that expires the documents that no device holds, as an operator does.
+    pub(super) fn expire_unheld(&mut self, now: Moment) {
+        let mut policy = CollectionPolicy::default();
+        policy.collection = "*".into();
+        policy.expire_unheld = true;
+        let command = SetPolicies::new((org(), app()), None, vec![policy]);
+        assert_eq!(self.journal.apply(Extension::SetPolicies(command).into()), Outcome::Done);
+        self.observation.read_policies(now).unwrap();
     }
 
     pub(super) fn run_round(&mut self, now: Moment) {

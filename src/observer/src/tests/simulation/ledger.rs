@@ -14,14 +14,22 @@ use super::report::{LATE_TIME, MISSED_TIME, Report};
 struct Write {
     number: u64,
     is_deletion: bool,
+    /// Whether it fell into the cooldown that a list had started.
+    follows_list: bool,
     /// How long a connected device has held it, and for how much of that the formation was `complete`.
     waited: Duration,
     hidden: Duration,
 }
 
 impl Write {
-    fn new(number: u64, is_deletion: bool) -> Self {
-        Self { number, is_deletion, waited: Duration::ZERO, hidden: Duration::ZERO }
+    fn new(number: u64) -> Self {
+        Self {
+            number,
+            is_deletion: false,
+            follows_list: false,
+            waited: Duration::ZERO,
+            hidden: Duration::ZERO,
+        }
     }
 }
 
@@ -44,18 +52,24 @@ impl Ledger {
         self.last_number
     }
 
-    pub(super) fn record_write(&mut self, key: &str, number: u64, heads: &[ChangeHash]) {
+    pub(super) fn record_write(
+        &mut self,
+        key: &str,
+        number: u64,
+        heads: &[ChangeHash],
+        follows_list: bool,
+    ) {
         self.numbers.extend(heads.iter().map(|head| (Hash32(head.0), number)));
-        self.add(key, number, false);
+        self.add(key, Write { follows_list, ..Write::new(number) });
     }
 
     pub(super) fn record_deletion(&mut self, key: &str, number: u64) {
-        self.add(key, number, true);
+        self.add(key, Write { is_deletion: true, ..Write::new(number) });
     }
 
-    fn add(&mut self, key: &str, number: u64, is_deletion: bool) {
+    fn add(&mut self, key: &str, write: Write) {
         self.report.writes += 1;
-        self.pending.entry(key.to_owned()).or_default().push_back(Write::new(number, is_deletion));
+        self.pending.entry(key.to_owned()).or_default().push_back(write);
     }
 
     /// Stops waiting for the writes of a document that no device has any more.
@@ -75,10 +89,7 @@ impl Ledger {
                 assert!(is_new, "{key} went back from write {shown} to {number} (INV-12)");
                 self.report.overtaken += 1;
                 // The later write has to arrive again.
-                self.pending
-                    .entry(key.to_owned())
-                    .or_default()
-                    .push_front(Write::new(*shown, false));
+                self.pending.entry(key.to_owned()).or_default().push_front(Write::new(*shown));
             }
             *shown = number.max(*shown);
         }
@@ -108,7 +119,9 @@ impl Ledger {
                     write.hidden += elapsed;
                     let has_passed = |limit| before <= limit && limit < write.hidden;
                     report.late += u64::from(has_passed(LATE_TIME));
-                    report.missed += u64::from(has_passed(MISSED_TIME));
+                    let is_missed = has_passed(MISSED_TIME);
+                    report.missed += u64::from(is_missed);
+                    report.missed_after_list += u64::from(is_missed && write.follows_list);
                     report.hidden_max = report.hidden_max.max(write.hidden);
                 }
             }

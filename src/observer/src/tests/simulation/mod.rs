@@ -47,7 +47,8 @@ fn explore(name: &str, workload: Workload, seeds: u64, check: fn(&Report)) {
         let run = || {
             let script = workload(seed);
             // Its second offer of all documents comes sooner than a slow link's replies, whatever the peer does.
-            let may_open_breaker = script.members.iter().any(|one| one.kind == Kind::PeatProtocol);
+            let offers_twice = script.members.iter().any(|one| one.kind == Kind::PeatProtocol);
+            let may_open_breaker = offers_twice || script.may_open_breaker;
             // A lost packet can reorder two versions that have nothing to order them by, which is a limit of INV-12.
             let mut uplinks = script.members.iter().filter_map(|one| one.uplink);
             let may_reorder = uplinks.any(|path| path.loss_percent > 0);
@@ -79,8 +80,13 @@ fn misses_nothing(report: &Report) {
     assert_eq!(report.missed, 0, "{report:?}");
 }
 
-/// A lone write can follow a list.
+fn is_never_late(report: &Report) {
+    assert_eq!(report.late, 0, "{report:?}");
+}
+
+/// A lone write in the cooldown of a list gives no sign, which is a limit of INV-13.
 fn misses_at_most_one(report: &Report) {
+    assert_eq!(report.missed, report.missed_after_list, "{report:?}");
     assert!(report.missed <= 1, "{report:?}");
 }
 
@@ -114,10 +120,26 @@ fn lists_in_proportion(report: &Report) {
     assert!(report.listed <= 2 * checked_max, "{report:?}");
 }
 
+/// Keys suffice to tell what a device holds. Only spot checks list a document.
+fn lists_no_content(report: &Report) {
+    assert!(report.listed < workloads::BULK_DOCUMENTS, "{report:?}");
+}
+
 /// Catching up takes no longer than the longest stall.
 fn recovers(report: &Report) {
     misses_nothing(report);
     assert!(report.wait_max <= Duration::from_secs(60), "{report:?}");
+}
+
+fn arrives_or_reports_the_breaker(report: &Report) {
+    is_never_late(report);
+    let has_arrived = report.wait_max <= Duration::from_secs(15 * 60);
+    assert!(has_arrived || report.open_breakers > 0, "{report:?}");
+}
+
+/// Only a spot check shows that a silent device has stopped pushing.
+fn reports_the_breaker(report: &Report) {
+    assert!(report.hidden_max <= Duration::from_secs(20 * 60), "{report:?}");
 }
 
 /// Declares two tests for each workload: with a few seeds, and with many for `./task test --long`.
@@ -141,22 +163,29 @@ macro_rules! explore_all {
 
 explore_all! {
     idle: 1, 20, is_steady;
+    unheld_policy: 2, 20, lists_no_content;
+    rapid_rewrite: 2, 100, is_never_late;
     steady: 2, 50, is_steady;
     many_tracks: 2, 40, is_steady_despite_a_check;
     check_among_tracks: 1, 20, ends_its_check;
     burst_among_tracks: 2, 50, misses_nothing;
+    burst_during_list: 4, 100, misses_nothing;
     bulk_writes: 1, 30, lists_in_proportion;
     overload: 2, 40, recovers;
     check_while_writing: 2, 50, misses_nothing;
+    background_check_while_writing: 2, 50, is_never_late;
     check_without_a_pause: 1, 20, misses_nothing;
     write_during_list: 2, 100, may_miss;
     coincidences: 10, 600, may_miss;
     bursts: 2, 100, misses_nothing;
     slow_first_contact: 1, 50, misses_at_most_one;
+    slow_polls: 2, 6, arrives_or_reports_the_breaker;
+    open_breaker: 2, 40, reports_the_breaker;
     short_contacts: 3, 200, may_miss;
     loss: 2, 100, misses_nothing;
     deletions: 5, 300, misses_nothing;
     failover: 3, 200, reconnects_once;
+    slow_failover: 2, 100, misses_nothing;
     failover_during_check: 4, 100, reconnects_once;
     persistent_stream: 6, 200, reconnects_once;
     polls: 2, 100, misses_nothing;

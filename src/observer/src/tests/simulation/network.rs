@@ -22,8 +22,9 @@ const SMALL_PACKET_BYTES: u64 = 66;
 const FRAME_OVERHEAD_BYTES: u64 = 14;
 const BATCH_START_BYTES: u64 = 40;
 const STREAM_END_BYTES: u64 = 6;
-/// What each side sends for the handshakes of QUIC and of the formation, which take this many round trips.
-const HANDSHAKE_BYTES: u64 = 2500;
+/// What each side sends for the handshakes of QUIC and of the formation, which take this many round trips. With its
+/// retransmissions, a real one takes 20 s at 9.6 kbit/s.
+const HANDSHAKE_BYTES: u64 = 11_000;
 const HANDSHAKE_ROUND_TRIPS: u32 = 4;
 /// The size of the bottleneck's buffer, in time. Data beyond it waits in the sender, and doesn't lengthen the round trip.
 const QUEUE_TIME_MAX: Duration = Duration::from_secs(3);
@@ -185,6 +186,11 @@ impl Connection {
     pub(super) fn load(&self) -> Option<usize> {
         let open_requests = self.counters.stats().open_requests;
         (open_requests < OUTBOUND_STREAMS_MAX).then_some(open_requests + self.inbound)
+    }
+
+    /// Whether the device has data that hasn't left yet.
+    pub(super) fn has_backlog(&self) -> bool {
+        !self.to_gateway.queue.is_empty()
     }
 
     fn update(&self, change: impl FnOnce(&mut LinkStats)) {

@@ -19,6 +19,8 @@ pub(super) struct Report {
     pub writes: u64,
     pub late: u64,
     pub missed: u64,
+    /// The missed writes that fell into the cooldown that a list had started.
+    pub missed_after_list: u64,
     /// The versions that were shown without a mark after a later one, which had overtaken them.
     pub overtaken: u64,
     /// The longest time for which a connected device had a write that the journal lacked.
@@ -50,6 +52,7 @@ impl Report {
         self.writes += other.writes;
         self.late += other.late;
         self.missed += other.missed;
+        self.missed_after_list += other.missed_after_list;
         self.overtaken += other.overtaken;
         self.wait_max = self.wait_max.max(other.wait_max);
         self.hidden_max = self.hidden_max.max(other.hidden_max);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
 
-use super::device::{Kind, Streams};
+use super::device::{FAILURES_MAX, Kind, Streams};
 use super::network::Path;
 use crate::tests::random::Below as _;
 
@@ -17,6 +17,8 @@ pub(super) struct Member {
     pub streams: Streams,
     /// How much larger than the smallest its documents are.
     pub padding_bytes: usize,
+    /// Its `CIRCUIT_FAILURE_THRESHOLD`.
+    pub failures_max: u32,
     /// `None` if it reaches the gateway only through other devices.
     pub uplink: Option<Path>,
     pub neighbors: Vec<Unit>,
@@ -29,11 +31,17 @@ pub(super) enum Step {
     Write(Unit, String),
     /// The device writes a document of its next list, within that document's cooldown.
     WriteDuringNextList(Unit),
+    /// These steps follow the device's next list, each with its delay.
+    AfterNextList(Unit, Vec<(Duration, Step)>),
     Delete(Unit, String),
     /// The uplink stops carrying packets, without any notice.
     Cut(Unit),
     Restore(Unit),
+    /// The device stops pushing to the gateway, and keeps its connection.
+    OpenBreaker(Unit),
     RequestCheck,
+    /// An operator has the documents expire that no device holds.
+    ExpireUnheld,
     KillLeader,
     /// The leader processes no frames for this long.
     Stall(Duration),
@@ -43,6 +51,10 @@ pub(super) struct Script {
     pub members: Vec<Member>,
     /// Whether the steps begin with the first contact. Otherwise they begin once the fleet has settled.
     pub is_cold: bool,
+    /// Whether a device's own traffic fills its link, so that the formation is never `complete`.
+    pub is_saturated: bool,
+    /// Whether a device may stop pushing, whatever the gateway does.
+    pub may_open_breaker: bool,
     /// Each with its time since that beginning.
     pub steps: Vec<(Duration, Step)>,
     /// How long traffic and status are measured. The run continues until every write has arrived.
@@ -57,6 +69,8 @@ impl Script {
         Self {
             members: Vec::new(),
             is_cold: false,
+            is_saturated: false,
+            may_open_breaker: false,
             steps: Vec::new(),
             duration: Duration::from_secs(60 * minutes),
             byte_time: Duration::ZERO,
@@ -77,6 +91,7 @@ impl Script {
             kind,
             streams: Streams::PerFrame,
             padding_bytes: 0,
+            failures_max: FAILURES_MAX,
             uplink,
             neighbors: Vec::new(),
             documents: Vec::new(),

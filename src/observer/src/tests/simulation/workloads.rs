@@ -12,7 +12,7 @@ const ALL_PATHS: [Path; 4] = [Path::LOCAL, Path::MBIT_1, Path::KBIT_64, Path::KB
 const FAST_PATHS: [Path; 3] = [Path::LOCAL, Path::MBIT_1, Path::KBIT_64];
 /// A latest-only collection, and one with full histories.
 const COLLECTIONS: [&str; 2] = ["tracks", "reports"];
-/// The number of documents in [`bulk_writes`].
+/// The number of documents in [`bulk_writes`] and [`unheld_policy`].
 pub(super) const BULK_DOCUMENTS: u64 = 300;
 
 /// A peat-node on one of these paths.
@@ -33,6 +33,26 @@ pub(super) fn idle(seed: u64) -> Script {
     let mut script = Script::new(seed, 7 * 60);
     let unit = peat_node(&mut script, &ALL_PATHS);
     some_documents(&mut script, unit);
+    script
+}
+
+/// An idle device, whose documents expire once it no longer holds them.
+pub(super) fn unheld_policy(seed: u64) -> Script {
+    let mut script = Script::new(seed, 60);
+    let unit = peat_node(&mut script, &ALL_PATHS);
+    script.documents(unit, "tracks", BULK_DOCUMENTS);
+    script.at(0, Step::ExpireUnheld);
+    script
+}
+
+/// A document is written twice within its cooldown, on a device for which a check isn't cheap.
+pub(super) fn rapid_rewrite(seed: u64) -> Script {
+    let mut script = Script::new(seed, 2);
+    let unit = peat_node(&mut script, &ALL_PATHS);
+    let collection = script.pick(&COLLECTIONS);
+    let key = script.documents(unit, collection, 30).remove(0);
+    let gap = 1 + script.below(98);
+    script.burst(0, unit, &[key.clone(), key], gap);
     script
 }
 
@@ -86,6 +106,28 @@ pub(super) fn burst_among_tracks(seed: u64) -> Script {
     script
 }
 
+/// The device exceeds its limit while it sends a list, by rewriting the tracks that it updates anyway.
+pub(super) fn burst_during_list(seed: u64) -> Script {
+    let mut script = Script::new(seed, 3);
+    let unit = peat_node(&mut script, &[Path::LOCAL, Path::MBIT_1]);
+    let count = script.pick(&[3, 6, 12]);
+    let tracks = script.documents(unit, "tracks", count);
+    let beacons = script.documents(unit, "beacons", 15);
+    let rewrites = Vec::from_iter(tracks.iter().cycle().take(700).cloned());
+    script.burst(100, unit, &rewrites, 1);
+    let crowded_out = script.pick(&beacons);
+    let at = 400 + script.below(300);
+    script.at(at, Step::Write(unit, crowded_out));
+    let burst = std::mem::take(&mut script.steps);
+    for track in tracks {
+        script.write_in_turn(unit, &[track], SECOND, MINUTE);
+    }
+    // The check that follows the tracks' first updates has ended by then.
+    script.at(45 * SECOND, Step::AfterNextList(unit, burst));
+    script.at(45 * SECOND, Step::RequestCheck);
+    script
+}
+
 /// For an hour, a few of a device's many documents are written together, again and again.
 pub(super) fn bulk_writes(seed: u64) -> Script {
     let mut script = Script::new(seed, 60);
@@ -124,6 +166,18 @@ pub(super) fn check_while_writing(seed: u64) -> Script {
     let interval = script.pick(&[3, 6, 9, 12]) * SECOND;
     script.write_in_turn(unit, &commands, interval, 9 * MINUTE);
     script.at(2 * SECOND, Step::RequestCheck);
+    script
+}
+
+/// A bulk write causes a check in the background, whose list hides a write of a device that doesn't pause.
+pub(super) fn background_check_while_writing(seed: u64) -> Script {
+    let mut script = Script::new(seed, 10);
+    let unit = peat_node(&mut script, &FAST_PATHS);
+    let tracks = script.documents(unit, "tracks", 100);
+    let commands = script.documents(unit, "commands", 60);
+    script.burst(0, unit, &tracks[..25], 2);
+    script.write_in_turn(unit, &commands, 3 * SECOND, MINUTE);
+    script.at(0, Step::WriteDuringNextList(unit));
     script
 }
 
@@ -213,6 +267,35 @@ pub(super) fn slow_first_contact(seed: u64) -> Script {
     script
 }
 
+/// The first contact of a stock peat-mesh node at 9.6 kbit/s, whose polls outrun the gateway's replies. That opens
+/// its circuit breaker, unless the threshold is raised.
+pub(super) fn slow_polls(seed: u64) -> Script {
+    let mut script = Script::new(seed, 30);
+    script.is_cold = true;
+    let unit = script.add(Kind::PeatMesh, Some(Path::KBIT_9_6));
+    script.documents(unit, "reports", 510);
+    if seed % 2 == 1 {
+        script.members[unit].failures_max = u32::MAX;
+        script.is_saturated = true;
+    } else {
+        script.may_open_breaker = true;
+    }
+    script
+}
+
+/// An idle device's circuit breaker opens, and the device then writes.
+pub(super) fn open_breaker(seed: u64) -> Script {
+    let mut script = Script::new(seed, 40);
+    script.may_open_breaker = true;
+    let path = script.pick(&ALL_PATHS);
+    let unit = script.add(Kind::EarlyPeatNode, Some(path));
+    let key = script.documents(unit, "tracks", 150).remove(0);
+    let at = script.below(15 * MINUTE);
+    script.at(at, Step::OpenBreaker(unit));
+    script.at(at + SECOND, Step::Write(unit, key));
+    script
+}
+
 /// Contacts of 10 to 60 s, between outages that end the connection.
 pub(super) fn short_contacts(seed: u64) -> Script {
     let mut script = Script::new(seed, 20);
@@ -276,7 +359,19 @@ pub(super) fn failover(seed: u64) -> Script {
     script
 }
 
-/// The same, but a check is running when the device's connection to the previous leader times out.
+/// The same at 9.6 kbit/s, where a handshake takes 20 s.
+pub(super) fn slow_failover(seed: u64) -> Script {
+    let mut script = Script::new(seed, 15);
+    let unit = peat_node(&mut script, &[Path::KBIT_9_6]);
+    let collection = script.pick(&COLLECTIONS);
+    let keys = script.documents(unit, collection, 30);
+    script.write_in_turn(unit, &keys, 10 * SECOND, 5 * MINUTE);
+    let at = 30 * SECOND + script.below(MINUTE);
+    script.at(at, Step::KillLeader);
+    script
+}
+
+/// A failover, and a check is running when the device's connection to the previous leader times out.
 pub(super) fn failover_during_check(seed: u64) -> Script {
     let mut script = failover(seed);
     let (killed_at, _) = script.steps.last().expect("the last step is the failover");

@@ -14,9 +14,10 @@ use peat_gateway_mesh::negentropy;
 use peat_gateway_mesh::node::collections::{Collections, SyncMode, split_key};
 use peat_gateway_mesh::tombstone::{Direction, TOMBSTONE_BATCH_KEY, Tombstone};
 
+use super::script::Member;
 use crate::reply::LinkId;
-pub(super) use flow_control::COOLDOWN;
 use flow_control::FlowControl;
+pub(super) use flow_control::{COOLDOWN, FAILURES_MAX};
 pub(super) use kind::{Kind, Streams};
 pub(super) use store::Version;
 use store::{Reconciled, Store};
@@ -82,17 +83,18 @@ pub(super) struct Device {
 }
 
 impl Device {
-    pub(super) fn new(kind: Kind, read_time: Duration, padding_bytes: usize) -> Self {
+    pub(super) fn new(member: &Member, read_time: Duration) -> Self {
+        let kind = member.kind;
         let poll = (kind == Kind::PeatMesh).then_some(Effect::Later(POLL_INTERVAL, Task::Poll));
         Self {
             kind,
             has_entry: false,
             load: Load::default(),
             read_time,
-            padding_bytes,
+            padding_bytes: member.padding_bytes,
             collections: Collections::default(),
             store: Store::default(),
-            flow_control: FlowControl::new(),
+            flow_control: FlowControl::new(member.failures_max),
             states: BTreeMap::new(),
             pushed_at: BTreeMap::new(),
             batch: BTreeSet::new(),
@@ -111,6 +113,15 @@ impl Device {
 
     pub(super) fn is_breaker_open(&self) -> bool {
         self.flow_control.is_breaker_open()
+    }
+
+    pub(super) fn open_breaker(&mut self) {
+        self.flow_control.open_breaker();
+    }
+
+    /// Whether a list has just started a document's cooldown, so that a write isn't pushed.
+    pub(super) fn was_just_listed(&self, key: &str, now: Duration) -> bool {
+        self.flow_control.was_just_listed(key, now)
     }
 
     pub(super) fn connect(&mut self) {
@@ -278,7 +289,7 @@ impl Device {
         }
         for key in keys {
             self.states.remove(key);
-            self.flow_control.record_sent(key, now);
+            self.flow_control.record_listed(key, now);
         }
         self.send_batch(keys);
     }

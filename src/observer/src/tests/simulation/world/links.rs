@@ -140,6 +140,10 @@ impl World {
         due.into_iter().min()
     }
 
+    pub(super) fn has_backlog(&self, unit: Unit) -> bool {
+        self.nodes[unit].link.is_some_and(|link| self.links[&link].connection.has_backlog())
+    }
+
     /// Queues data on a link, unless that has closed.
     pub(super) fn send(&mut self, link: Option<LinkId>, toward: Toward, piece: Piece) {
         let Some(link) = link.filter(|link| self.links.contains_key(link)) else { return };

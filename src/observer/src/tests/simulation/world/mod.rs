@@ -69,10 +69,11 @@ struct Node {
     stream: Option<Stream>,
     /// For how long the device has had no entry for its open link.
     forgotten: Duration,
-    /// Whether the gateway has closed the last link, and no other has opened yet.
+    /// Whether the gateway has closed or lost the last link, and no other has opened yet.
     is_redialed: bool,
     is_dialing: bool,
     writes_during_next_list: bool,
+    steps_after_next_list: Vec<(Duration, Step)>,
 }
 
 struct Link {
@@ -154,7 +155,7 @@ impl World {
         let read_time = Duration::from_micros(self.script.pick(&[200, 1000, 2000]));
         let member = &self.script.members[unit];
         self.nodes.push(Node {
-            device: Device::new(member.kind, read_time, member.padding_bytes),
+            device: Device::new(member, read_time),
             id: endpoint_id(&SECRET, &format!("unit-{unit}")),
             uplink: member.uplink,
             is_uplink_down: false,
@@ -165,6 +166,7 @@ impl World {
             is_redialed: false,
             is_dialing: false,
             writes_during_next_list: false,
+            steps_after_next_list: Vec::new(),
         });
         for key in member.documents.clone() {
             self.write(unit, &key);
@@ -207,7 +209,7 @@ impl World {
             let status = self.next_round();
             let now = self.agenda.now();
             let missing = self.ledger.pending().next();
-            if status == CompletenessStatus::Complete {
+            if status == CompletenessStatus::Complete || self.script.is_saturated {
                 complete_at = now;
                 if missing.is_none() {
                     return;
@@ -272,6 +274,10 @@ impl World {
                 self.leader.iter_mut().for_each(|leader| leader.run_round(moment));
             }
             Event::Step(step) => self.take_step(step),
+            // A poll awaits each of its offers, so the next one can't begin before the link has carried them.
+            Event::Task(unit, Task::Poll) if self.has_backlog(unit) => {
+                self.agenda.after(ROUND, Event::Task(unit, Task::Poll));
+            }
             Event::Task(unit, task) => {
                 self.nodes[unit].device.run(task, now, moment.unix_ms);
                 self.apply_effects(unit);
@@ -309,6 +315,7 @@ impl World {
                 self.apply_effects(unit);
             }
             Step::WriteDuringNextList(unit) => self.nodes[unit].writes_during_next_list = true,
+            Step::AfterNextList(unit, steps) => self.nodes[unit].steps_after_next_list = steps,
             Step::Delete(unit, key) => {
                 let number = self.ledger.next_number();
                 let device = &mut self.nodes[unit].device;
@@ -323,8 +330,12 @@ impl World {
             }
             Step::Cut(unit) => self.nodes[unit].is_uplink_down = true,
             Step::Restore(unit) => self.nodes[unit].is_uplink_down = false,
+            Step::OpenBreaker(unit) => self.nodes[unit].device.open_breaker(),
             Step::RequestCheck => {
                 self.leader.iter_mut().for_each(|leader| leader.request_check(moment))
+            }
+            Step::ExpireUnheld => {
+                self.leader.iter_mut().for_each(|leader| leader.expire_unheld(moment))
             }
             Step::Stall(time) => {
                 self.leader.iter_mut().for_each(|leader| leader.busy_until = moment.instant + time);
@@ -332,15 +343,20 @@ impl World {
             Step::KillLeader => {
                 let leader = self.leader.take().expect("failovers don't overlap");
                 self.agenda.after(ELECTION_TIME, Event::Elect(leader.stored()));
-                leader.handles.keys().for_each(|link| self.close(*link));
+                for link in leader.handles.keys() {
+                    self.nodes[self.links[link].unit].is_redialed = true;
+                    self.close(*link);
+                }
             }
         }
     }
 
     fn write(&mut self, unit: Unit, key: &str) {
         let number = self.ledger.next_number();
-        let version = self.nodes[unit].device.write(key, number, self.agenda.now());
-        self.ledger.record_write(key, number, &version.document.get_heads());
+        let device = &mut self.nodes[unit].device;
+        let follows_list = device.was_just_listed(key, self.agenda.now());
+        let version = device.write(key, number, self.agenda.now());
+        self.ledger.record_write(key, number, &version.document.get_heads(), follows_list);
         self.spread(unit, None, key, &version);
     }
 
@@ -369,6 +385,10 @@ impl World {
                         let delay =
                             Duration::from_millis(self.script.below(COOLDOWN.as_millis() as u64));
                         self.agenda.after(delay, Event::Step(Step::Write(unit, key)));
+                    }
+                    for (delay, step) in std::mem::take(&mut self.nodes[unit].steps_after_next_list)
+                    {
+                        self.agenda.after(delay, Event::Step(step));
                     }
                     self.send_list(unit, frames);
                 }
