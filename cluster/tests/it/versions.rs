@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::support::{Cluster, TIMEOUT, actor, at_least, wait, write};
 use peat_gateway_cluster::{Handle, ProposeError, RaiseError};
-use peat_gateway_state::command::{ChangeSecuritySettings, Extension};
+use peat_gateway_state::command::{ChangeSecuritySettings, Command};
 use peat_gateway_state::record::AuditAction;
 use peat_gateway_state::version_gates::{FIRST_VERSION, FLOOR_VERSION};
 use peat_gateway_state::{Envelope, Outcome, VERSION, query};
@@ -12,7 +12,7 @@ use peat_gateway_state::{Envelope, Outcome, VERSION, query};
 /// Proposes a command that requires the latest version.
 async fn propose_latest(handle: &Handle) -> Result<Outcome, ProposeError> {
     let command = ChangeSecuritySettings { changes: Vec::new(), encrypted_keys: Some(Vec::new()) };
-    let envelope = Envelope::new(actor(), Extension::ChangeSecuritySettings(command).into());
+    let envelope = Envelope::new(actor(), Command::ChangeSecuritySettings(command));
     Ok(handle.propose(&envelope, TIMEOUT).await?.outcome)
 }
 

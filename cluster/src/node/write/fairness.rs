@@ -30,69 +30,7 @@ type Key = Option<OrgId>;
 
 /// Returns the organization that a client request targets; `None` for cluster-level requests.
 pub(crate) fn organization(command: &Command) -> Option<OrgId> {
-    let id = match command {
-        Command::ChangeAccess(change) => change.owner()?,
-        Command::ImportResource(c) => &c.source.org_id,
-        Command::ImportAudit(c) => &c.source.org_id,
-        Command::CreateOrganization(c) => &c.org_id,
-        Command::UpdateOrganization(c) => &c.org_id,
-        Command::SetHistoryRetention(c) => &c.org_id,
-        Command::DeleteOrganization(c) => &c.org_id,
-        Command::CreateFormation(c) => &c.org_id,
-        Command::UpdateFormation(c) => &c.org_id,
-        Command::DeleteFormation(c) => &c.org_id,
-        Command::CreateSink(c) => &c.org_id,
-        Command::UpdateSink(c) => &c.org_id,
-        Command::DeleteSink(c) => &c.org_id,
-        Command::ExportCredentials(c) => &c.org_id,
-        Command::SignAudit(c) => c.org_id.as_ref()?,
-        Command::SetForwarding(c) => c.org_id.as_ref()?,
-        Command::CancelJob(c) => c.org_id.as_ref()?,
-        Command::StartJob(c) => c.owner()?,
-        Command::IssueCertificate(c) => &c.org_id,
-        Command::RenewCertificate(c) => &c.org_id,
-        Command::RevokeCertificate(c) => &c.org_id,
-        Command::CreateToken(c) => &c.org_id,
-        Command::RevokeToken(c) => &c.org_id,
-        Command::ChangeRule(c) => &c.org_id,
-        Command::DeleteToken(c) => &c.org_id,
-        Command::RequestEnrollment(c) => &c.org_id,
-        Command::DenyEnrollment(c) => &c.org_id,
-        Command::ReopenEnrollment(c) => &c.org_id,
-        Command::RedriveDeadLetters(c) => &c.org_id,
-        Command::DiscardDeadLetters(c) => &c.org_id,
-        Command::SeekSink(c) => &c.org_id,
-        Command::ChangeIngress(c) => &c.org_id,
-        Command::Extension(c) => c.organization()?,
-        Command::UpdateSettings(_)
-        | Command::RecordRejections(_)
-        | Command::RecordAccesses(_)
-        | Command::ReportKeys(_)
-        | Command::BeginRewrap(_) => return None,
-        // Leader work, which has its own permits.
-        Command::InitializeCluster(_)
-        | Command::ClaimEpoch(_)
-        | Command::AppendChanges(_)
-        | Command::StagePart(_)
-        | Command::CompactDocument(_)
-        | Command::CheckpointDocument(_)
-        | Command::TrimHistory(_)
-        | Command::ForgetChanges(_)
-        | Command::PurgeReplacedChanges(_)
-        | Command::ReportHistoryUsage(_)
-        | Command::ReportIngress(_)
-        | Command::CommitCursors(_)
-        | Command::TrimJournal(_)
-        | Command::RecordPeers(_)
-        | Command::RaiseVersion(_)
-        | Command::RecordMembership(_)
-        | Command::SettleDeadLetters(_)
-        | Command::ReportSink(_)
-        | Command::ReportForwarding(_)
-        | Command::ReportJob(_)
-        | Command::RewrapSecrets(_) => return None,
-    };
-    Some(id.clone())
+    command.describe().request()?.target.org.cloned()
 }
 
 /// Shares this node's write permits among organizations. Cheap to clone.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_state::command::{ChangeClock, ClockJump, Extension};
+use peat_gateway_state::command::{ChangeClock, ClockJump, Command};
 use peat_gateway_state::query::clock_jump;
 use peat_gateway_state::version_gates::FLOOR_VERSION;
 use peat_gateway_state::{Actor, Envelope, ReadError, codec, query};
@@ -44,7 +44,7 @@ impl Stamps {
         if let Some(jump) = self.unrecorded_jump(time_ms).ok()? {
             let envelope = Envelope::new(
                 self.actor.clone(),
-                Extension::ChangeClock(ChangeClock::RecordJump(jump)).into(),
+                Command::ChangeClock(ChangeClock::RecordJump(jump)),
             );
             // This entry leaves the cluster's clock where it is.
             let record = raft

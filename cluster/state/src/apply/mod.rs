@@ -77,7 +77,7 @@ use thiserror::Error;
 
 use self::idempotency::IdempotencyLookup;
 use self::work::{ApplyContext, Decided, Entry, attempt};
-use crate::command::{Actor, Command, Envelope, Extension, Fence, Idempotency, Origin};
+use crate::command::{Actor, Command, Envelope, Fence, Idempotency, Origin};
 use crate::description::{Description, Effect, Proposer};
 use crate::outcome::{Outcome, RejectionKind};
 use crate::rejection::{Message, Verdict};
@@ -295,7 +295,7 @@ fn request(
             rejected => rejected,
         },
     };
-    let may_set_clock = matches!(command, Command::Extension(Extension::ChangeClock(_)));
+    let may_set_clock = matches!(command, Command::ChangeClock(_));
     let (verdict, effects) = match rejected {
         Some(message) => (Err(message.into()), Effects::default()),
         None => attempt(overlay, entry, &actor.principal, origin, |work| {
@@ -383,45 +383,43 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
         Command::ReportIngress(command) => ingress::report(work, command),
         Command::ChangeIngress(command) => ingress::change(work, actor, command),
         Command::ReportJob(command) => jobs::report(work, command),
-        Command::Extension(extension) => match extension {
-            Extension::ChangeLinks(command) => links::change(work, &command),
-            Extension::ReportLinks(command) => links::report(work, &command),
-            Extension::ChangeFormationSettings(command) => {
+            Command::ChangeLinks(command) => links::change(work, &command),
+            Command::ReportLinks(command) => links::report(work, &command),
+            Command::ChangeFormationSettings(command) => {
                 formation_settings::change(work, command)
             }
-            Extension::ChangeSecuritySettings(command) => security_settings::change(work, command),
-            Extension::SetPolicies(command) => content::set_policies(work, command),
-            Extension::ChangeDocument(command) => content::change_document(work, command),
-            Extension::ContinueErasure(command) => erasure::continue_erasure(work, &command),
-            Extension::SetApplicationKey(command) => content::set_application_key(work, command),
-            Extension::SetSinkDecoding(command) => content::set_decoding(work, &command),
-            Extension::SetAuditRetention(command) => audit_retention::set(work, &command),
-            Extension::ChangeCoverage(command) => coverage_change::apply(work, actor, command),
-            Extension::ReportCoverage(command) => coverage::report(work, command),
-            Extension::SendDeletions(command) => {
+            Command::ChangeSecuritySettings(command) => security_settings::change(work, command),
+            Command::SetPolicies(command) => content::set_policies(work, command),
+            Command::ChangeDocument(command) => content::change_document(work, command),
+            Command::ContinueErasure(command) => erasure::continue_erasure(work, &command),
+            Command::SetApplicationKey(command) => content::set_application_key(work, command),
+            Command::SetSinkDecoding(command) => content::set_decoding(work, &command),
+            Command::SetAuditRetention(command) => audit_retention::set(work, &command),
+            Command::ChangeCoverage(command) => coverage_change::apply(work, actor, command),
+            Command::ReportCoverage(command) => coverage::report(work, command),
+            Command::SendDeletions(command) => {
                 work.parent_organization(&command.org_id)?;
                 deletion_steps::remove_from_sinks(work, &command.org_id, &command.app_id)?;
                 Ok(Outcome::Done)
             }
-            Extension::ChangeDirectory(command) => access::change_directory(work, command),
-            Extension::ChangeTrust(command) => {
+            Command::ChangeDirectory(command) => access::change_directory(work, command),
+            Command::ChangeTrust(command) => {
                 enrollment::change_trust(work, &actor.principal, command)
             }
-            Extension::Relearn(command) => enrollment::relearn(work, &actor.principal, command),
-            Extension::ChangePresence(command) => presence::change(work, command),
-            Extension::ReportPresence(command) => presence::report(work, command),
-            Extension::SetNotifier(command) => notification::set(work, command),
-            Extension::ReportNotifier(command) => notification::report(work, command),
-            Extension::TrimPastVersions(command) => documents::past::trim(work, &command),
-            Extension::MoveOrganization(command) => relocation::step(work, command),
-            Extension::ChangeClock(command) => clock::change(work, command),
-            Extension::ContinueDeletion(command) => {
+            Command::Relearn(command) => enrollment::relearn(work, &actor.principal, command),
+            Command::ChangePresence(command) => presence::change(work, command),
+            Command::ReportPresence(command) => presence::report(work, command),
+            Command::SetNotifier(command) => notification::set(work, command),
+            Command::ReportNotifier(command) => notification::report(work, command),
+            Command::TrimPastVersions(command) => documents::past::trim(work, &command),
+            Command::MoveOrganization(command) => relocation::step(work, command),
+            Command::ChangeClock(command) => clock::change(work, command),
+            Command::ContinueDeletion(command) => {
                 deletion_steps::continue_deletion(work, &command.org_id)
             }
-            Extension::ChangeRecovery(command) => recovery::change(work, actor, command),
-            Extension::RecordUptime(command) => content::record_uptime(work, &command),
-            Extension::ConfirmStop(command) => relocation::confirm_stop(work, &command),
-            Extension::TrimAudit(command) => audit_retention::trim(work, actor, &command),
-        },
+            Command::ChangeRecovery(command) => recovery::change(work, actor, command),
+            Command::RecordUptime(command) => content::record_uptime(work, &command),
+            Command::ConfirmStop(command) => relocation::confirm_stop(work, &command),
+            Command::TrimAudit(command) => audit_retention::trim(work, actor, &command),
     }
 }

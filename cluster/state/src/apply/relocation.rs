@@ -128,7 +128,7 @@ pub(super) fn check_request(
 fn is_accepted_in_version_9(command: &Command) -> bool {
     use ChangeAccess::*;
     match command {
-        Command::Extension(extension) => matches!(extension, Extension::MoveOrganization(_)),
+        Command::MoveOrganization(_) => true,
         Command::ChangeAccess(change) => matches!(
             **change,
             OpenSession(_)

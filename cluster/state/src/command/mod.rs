@@ -14,7 +14,6 @@ mod coverage;
 mod dead_letter;
 mod delivery;
 mod enrollment;
-mod extension;
 mod formation;
 pub(crate) mod formation_settings;
 mod history;
@@ -40,6 +39,7 @@ mod sealing;
 pub(crate) mod security_settings;
 mod settings;
 mod sink;
+mod table;
 pub mod version;
 
 use minicbor::{Decode, Encode};
@@ -67,7 +67,6 @@ pub use delivery::{ReportSink, SinkUpdate};
 pub use enrollment::{
     CreateToken, DeleteToken, DenyEnrollment, ReopenEnrollment, RequestEnrollment, RevokeToken,
 };
-pub use extension::Extension;
 pub use formation::{CreateFormation, DeleteFormation, UpdateFormation};
 pub use history::{
     CheckpointDocument, ForgetChanges, HISTORY_ROWS_MAX, PurgeReplacedChanges, ReportHistoryUsage,
@@ -104,6 +103,7 @@ pub use settings::{
     RejectionRecord, UpdateSettings,
 };
 pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
+pub use table::Command;
 
 pub use crate::record::actor::Actor;
 pub use crate::record::coverage::RepairFrom;
@@ -200,130 +200,3 @@ pub struct Idempotency {
 
 /// Maximum size in bytes of an idempotency key.
 pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
-
-/// The closed set of commands. Numbers are never reused.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[allow(missing_docs, reason = "each variant's struct says what it does")]
-pub enum Command {
-    // Client requests.
-    #[n(1)]
-    CreateOrganization(#[n(0)] CreateOrganization),
-    #[n(2)]
-    UpdateOrganization(#[n(0)] UpdateOrganization),
-    #[n(3)]
-    DeleteOrganization(#[n(0)] DeleteOrganization),
-    #[n(4)]
-    CreateFormation(#[n(0)] CreateFormation),
-    #[n(5)]
-    UpdateFormation(#[n(0)] UpdateFormation),
-    #[n(6)]
-    DeleteFormation(#[n(0)] DeleteFormation),
-    #[n(7)]
-    CreateSink(#[n(0)] CreateSink),
-    #[n(8)]
-    UpdateSink(#[n(0)] UpdateSink),
-    #[n(9)]
-    DeleteSink(#[n(0)] DeleteSink),
-    #[n(10)]
-    UpdateSettings(#[n(0)] UpdateSettings),
-    #[n(11)]
-    RecordRejections(#[n(0)] RecordRejections),
-    #[n(12)]
-    IssueCertificate(#[n(0)] IssueCertificate),
-    #[n(13)]
-    RenewCertificate(#[n(0)] RenewCertificate),
-    #[n(14)]
-    RevokeCertificate(#[n(0)] RevokeCertificate),
-    #[n(15)]
-    CreateToken(#[n(0)] CreateToken),
-    #[n(16)]
-    RevokeToken(#[n(0)] RevokeToken),
-    #[n(17)]
-    DeleteToken(#[n(0)] DeleteToken),
-    #[n(88)]
-    ChangeRule(#[n(0)] ChangeRule),
-    #[n(18)]
-    RequestEnrollment(#[n(0)] RequestEnrollment),
-    #[n(19)]
-    DenyEnrollment(#[n(0)] DenyEnrollment),
-    #[n(104)]
-    ReopenEnrollment(#[n(0)] ReopenEnrollment),
-    #[n(20)]
-    ReportKeys(#[n(0)] ReportKeys),
-    #[n(21)]
-    BeginRewrap(#[n(0)] BeginRewrap),
-    #[n(22)]
-    ExportCredentials(#[n(0)] ExportCredentials),
-    #[n(23)]
-    RedriveDeadLetters(#[n(0)] RedriveDeadLetters),
-    #[n(24)]
-    DiscardDeadLetters(#[n(0)] DiscardDeadLetters),
-    #[n(25)]
-    SeekSink(#[n(0)] SeekSink),
-    #[n(64)]
-    ChangeAccess(#[n(0)] Box<ChangeAccess>),
-    #[n(96)]
-    RecordAccesses(#[n(0)] RecordAccesses),
-    #[n(97)]
-    SignAudit(#[n(0)] SignAudit),
-    #[n(98)]
-    SetForwarding(#[n(0)] SetForwarding),
-    #[n(99)]
-    StartJob(#[n(0)] StartJob),
-    #[n(100)]
-    CancelJob(#[n(0)] CancelJob),
-    #[n(112)]
-    SetHistoryRetention(#[n(0)] SetHistoryRetention),
-    #[n(140)]
-    ChangeIngress(#[n(0)] ChangeIngress),
-    #[n(170)]
-    ImportResource(#[n(0)] ImportResource),
-    #[n(171)]
-    ImportAudit(#[n(0)] ImportAudit),
-    // Leader-only commands.
-    #[n(32)]
-    InitializeCluster(#[n(0)] InitializeCluster),
-    #[n(33)]
-    ClaimEpoch(#[n(0)] ClaimEpoch),
-    #[n(34)]
-    AppendChanges(#[n(0)] AppendChanges),
-    #[n(35)]
-    StagePart(#[n(0)] StagePart),
-    #[n(36)]
-    CompactDocument(#[n(0)] CompactDocument),
-    #[n(37)]
-    CommitCursors(#[n(0)] CommitCursors),
-    #[n(38)]
-    TrimJournal(#[n(0)] TrimJournal),
-    #[n(39)]
-    RecordPeers(#[n(0)] RecordPeers),
-    #[n(40)]
-    RaiseVersion(#[n(0)] RaiseVersion),
-    #[n(44)]
-    RecordMembership(#[n(0)] RecordMembership),
-    #[n(45)]
-    SettleDeadLetters(#[n(0)] SettleDeadLetters),
-    #[n(46)]
-    ReportSink(#[n(0)] ReportSink),
-    #[n(60)]
-    RewrapSecrets(#[n(0)] RewrapSecrets),
-    #[n(101)]
-    ReportForwarding(#[n(0)] ReportForwarding),
-    #[n(102)]
-    ReportJob(#[n(0)] ReportJob),
-    #[n(113)]
-    CheckpointDocument(#[n(0)] CheckpointDocument),
-    #[n(114)]
-    TrimHistory(#[n(0)] TrimHistory),
-    #[n(115)]
-    ForgetChanges(#[n(0)] ForgetChanges),
-    #[n(116)]
-    PurgeReplacedChanges(#[n(0)] PurgeReplacedChanges),
-    #[n(117)]
-    ReportHistoryUsage(#[n(0)] ReportHistoryUsage),
-    #[n(141)]
-    ReportIngress(#[n(0)] ReportIngress),
-    // Either kind.
-    #[n(200)]
-    Extension(#[n(0)] Extension),
-}

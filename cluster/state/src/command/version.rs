@@ -34,8 +34,8 @@
 //!
 //! # Adding a command or a new form of one
 //!
-//! 1. A new command is a variant of [`super::Extension`]. It gets the next free number, and an arm in that
-//!    type's `minimum_version` with the version of the release that introduces it, currently 12. It also gets a row
+//! 1. A new command is a row in `table.rs`. It gets a free tag, and an arm in
+//!    [`Command::minimum_version`] with the version of the release that introduces it, currently 12. It also gets a row
 //!    in `description`. Neither match has a `_` arm, so the compiler enforces this.
 //! 2. A new *form* of a variant (an optional field that is set, a new variant of a nested enum such as
 //!    [`crate::record::SinkKind`], or a value that triggers new behavior in `apply`) requires the new
@@ -54,16 +54,12 @@
 //! Never change a command's minimum version afterward: the logs of running clusters depend on it.
 
 use super::{
+    ChangeClock, ChangeDocument, ChangeLinks, ChangePresence, ChangeSecuritySettings, ChangeTrust, CoverageUpdate, NotifierUpdate, ReportCoverage, ReportNotifier, SetPolicies, TrimPastVersions, TrustChange,
     ChangeAccess, Command, CreateFormation, Entitlement, EventBody, NewEvent, SequencedEvent,
     SinkUpdate, StartJob, UpdateFormation,
 };
-use crate::record::{GuardedAction, Peer, SinkFilter, SinkKind, SinkStart, keyless_subject};
-use crate::version_gates::{
-    ACCESS_FROM, ADOPTION_FROM, CHECKPOINTS_FROM, DELIVERY_FROM, DIVERGENCE_FROM, FETCHED_FROM,
-    FIRST_VERSION, IDENTITY_FROM, IMAGES_FROM, IMPORT_FROM, INGRESS_FROM, LIFECYCLE_FROM,
-    ORIGIN_FROM, PEAT_NODE_FROM, POLICIES_FROM, RELEASE_FROM, REPAIR_FROM, SAFE_DEFAULTS_FROM,
-    SHARED_PORT_FROM,
-};
+use crate::record::{GuardedAction, Opening, Peer, SinkFilter, SinkKind, SinkStart, keyless_subject};
+use crate::version_gates::*;
 
 impl Command {
     /// Returns the minimum version that both the cluster and the build need for this command.
@@ -263,7 +259,66 @@ impl Command {
             | Command::ForgetChanges(_)
             | Command::PurgeReplacedChanges(_)
             | Command::ReportHistoryUsage(_) => CHECKPOINTS_FROM,
-            Command::Extension(c) => c.minimum_version(),
+            Command::ChangeClock(ChangeClock::ForceReset) => CLOCK_GAPS_FROM,
+            Command::ChangeClock(_) => CLOCK_JUMPS_FROM,
+            Command::ChangeRecovery(change) => change.minimum_version(),
+            Command::ChangeTrust(ChangeTrust { change: TrustChange::Confirm(_), .. }) => {
+                RECOVERY_LOG_FROM
+            }
+            Command::ChangeDocument(ChangeDocument { terms: Some(_), .. }) => ERASURE_RECORDS_FROM,
+            Command::ChangeSecuritySettings(ChangeSecuritySettings {
+                encrypted_keys: Some(_),
+                ..
+            }) => SAFE_DEFAULTS_FROM,
+            Command::ChangeSecuritySettings(_) => SECURITY_SETTINGS_FROM,
+            Command::RecordUptime(_) => UPTIME_FROM,
+            Command::SetPolicies(SetPolicies { peat_defaults: Some(_), .. }) => SAFE_DEFAULTS_FROM,
+            Command::SetPolicies(SetPolicies { policies, .. })
+                if policies
+                    .iter()
+                    .any(|one| one.latitude_field.is_some() || one.longitude_field.is_some()) =>
+            {
+                POSITION_FIELDS_FROM
+            }
+            Command::TrimPastVersions(TrimPastVersions { before: Some(_), .. }) => RETENTION_FROM,
+            Command::ChangePresence(ChangePresence { derived_names: Some(_), .. })
+            | Command::ChangeLinks(ChangeLinks { derived_names: Some(_), .. }) => DEVICE_NAMES_FROM,
+            Command::ChangePresence(change) if change.changes_keys() => DEVICE_KEYS_FROM,
+            Command::ContinueDeletion(_) => DELETION_STEPS_FROM,
+            Command::ChangeFormationSettings(_) => FORMATION_SETTINGS_FROM,
+            Command::ReportNotifier(ReportNotifier {
+                update: NotifierUpdate::Queue(problems),
+                ..
+            }) if problems.iter().any(|one| one.link.is_some() || one.ending.is_some()) => {
+                PROBLEM_ENDINGS_FROM
+            }
+            Command::ChangeLinks(_) | Command::ReportLinks(_) => LINKS_FROM,
+            Command::ChangeDirectory(_)
+            | Command::ChangeTrust(_)
+            | Command::Relearn(_)
+            | Command::MoveOrganization(_)
+            | Command::ConfirmStop(_) => RECOVERY_FROM,
+            Command::ReportCoverage(ReportCoverage {
+                update:
+                    CoverageUpdate::Withheld(_)
+                    | CoverageUpdate::Opened(Opening { location: Some(_), .. }),
+                ..
+            }) => DELIVERY_PERIODS_FROM,
+            Command::ChangeCoverage(_) | Command::SendDeletions(_) | Command::ReportCoverage(_) => {
+                COVERAGE_FROM
+            }
+            Command::ChangePresence(_)
+            | Command::ReportPresence(_)
+            | Command::SetNotifier(_)
+            | Command::ReportNotifier(_) => PRESENCE_FROM,
+            Command::SetPolicies(_)
+            | Command::TrimPastVersions(_)
+            | Command::ChangeDocument(_)
+            | Command::SetApplicationKey(_)
+            | Command::SetSinkDecoding(_)
+            | Command::SetAuditRetention(_)
+            | Command::ContinueErasure(_)
+            | Command::TrimAudit(_) => POLICIES_FROM,
             Command::InitializeCluster(c) => c.settings.version.max(FIRST_VERSION),
             Command::RaiseVersion(c) => c.version.max(FIRST_VERSION),
         }

@@ -1,4 +1,4 @@
-//! The descriptions of the commands of cluster version 8, except for changes to access.
+//! The table of all commands. The longer rows are in the modules beside it.
 
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
@@ -9,7 +9,7 @@ use super::Permission::{Credential, OfTarget, Role};
 use super::target::Stored;
 use super::{
     AuditName as Name, Change, Description, Operation, Proposer, Target, access, change, client,
-    describe_extension, leader,
+    formations, leader, of_owner, platform,
 };
 use crate::audit::chain_name;
 use crate::command::{
@@ -214,6 +214,46 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
             let audit = As(Action::ImportAudit).on(Target::chain(Some(&c.source.org_id)));
             client(Grows, audit, Role(Operation::Import), Never)
         }
+        ChangeLinks(c) => formations::change_links(c),
+        ChangePresence(c) => formations::change_presence(c),
+        ChangeFormationSettings(c) => {
+            let audit = formations::audit(Name::ChangeFormationSettings, &c.org_id, &c.app_id);
+            client(Grows, audit, Role(Operation::UpdateFormation), Never)
+        }
+        SetPolicies(c) => {
+            let audit = formations::audit(Name::SetPolicies, &c.org_id, &c.app_id);
+            let approval = Reviewed(Change::Policies(c));
+            client(DestroysData, audit, Role(Operation::UpdateFormation), approval)
+        }
+        ChangeDocument(c) => formations::change_document(c),
+        // A stored key decrypts nothing until a sink's decoding says so, which is what needs the approval.
+        SetApplicationKey(c) => formations::set_application_key(c),
+        ChangeTrust(c) => formations::change_trust(c),
+        // The approval to delete the formation has covered its documents.
+        SendDeletions(c) => {
+            let audit = Named(Action::DeleteFormation, Name::SendDeletions);
+            let target = Target::formation(&c.org_id, &c.app_id);
+            client(Grows, audit.on(target), Role(Operation::DeleteFormation), Never)
+        }
+        Relearn(c) => formations::relearn(c),
+        SetSinkDecoding(c) => formations::set_sink_decoding(c),
+        ChangeCoverage(c) => formations::change_coverage(c),
+        SetAuditRetention(c) => {
+            let owner = c.org_id.as_ref();
+            let audit = Named(of_owner(owner), Name::SetAuditRetention).on(Target::chain(owner));
+            let approval = Reviewed(Change::AuditRetention(c));
+            client(DestroysData, audit, Role(Operation::ForwardAudit), approval)
+        }
+        SetNotifier(c) => platform::set_notifier(c),
+        ChangeDirectory(c) => platform::change_directory(c),
+        MoveOrganization(c) => platform::move_organization(c),
+        ChangeClock(c) => platform::change_clock(c),
+        ChangeSecuritySettings(_) => {
+            let audit = Named(Action::UpdateSettings, Name::ChangeSecuritySettings);
+            let target = Target::new(None, "settings");
+            client(Grows, audit.on(target), Role(Operation::UpdateSettings), Never)
+        }
+        ChangeRecovery(c) => platform::change_recovery(c),
         InitializeCluster(c) => leader(Coordinates, Fence { term: c.term, epoch: None }),
         ClaimEpoch(c) => leader(Coordinates, Fence { term: c.term, epoch: None }),
         AppendChanges(c) => {
@@ -244,7 +284,16 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
         PurgeReplacedChanges(c) => leader(FreesSpace, c.fence),
         ReportHistoryUsage(c) => leader(Coordinates, c.fence),
         ReportIngress(c) => leader(Coordinates, c.fence),
-        Extension(c) => describe_extension(c),
+        RecordUptime(c) => leader(Coordinates, c.fence),
+        ContinueDeletion(c) => leader(FreesSpace, c.fence),
+        ReportLinks(c) => leader(Coordinates, c.fence),
+        ContinueErasure(c) => leader(DestroysData, c.fence),
+        TrimAudit(c) => leader(DestroysData, c.fence),
+        ReportCoverage(c) => leader(Coordinates, c.fence),
+        ReportPresence(c) => leader(Coordinates, c.fence),
+        ReportNotifier(c) => leader(Coordinates, c.fence),
+        TrimPastVersions(c) => leader(DestroysData, c.fence),
+        ConfirmStop(c) => leader(Coordinates, c.fence),
     }
 }
 

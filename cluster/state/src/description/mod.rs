@@ -7,7 +7,7 @@
 //!                          └─ audit ──────► the entry's action, true name and target
 //! ```
 //!
-//! The tables in `commands`, `access` and `extension` have no wildcard arm and their rows have no defaults, so a new command
+//! The table in `commands` has no wildcard arm and its rows have no defaults, so a new command
 //! doesn't compile until it has answered every question. `apply` reads the description, so changing a row's audit
 //! fields, or a client command's effect, requires a new cluster version.
 //!
@@ -16,18 +16,18 @@
 
 mod access;
 mod commands;
-mod extension;
+mod formations;
 mod name;
+mod platform;
 mod target;
 
 pub use name::{AuditName, OPERATION_DETAIL};
 pub use target::{DEVICE_NAME_DETAIL, RESOURCE_NAME_DETAIL, Target, device_names, resource_name};
 
-use extension::describe_extension;
 pub(crate) use name::of_owner;
 
 use crate::command::{
-    ChangeDirectory, ChangeDocument, Command, CreateApiToken, CreateSink, Extension, Fence,
+    ChangeDirectory, ChangeDocument, Command, CreateApiToken, CreateSink, Fence,
     PutProvider, RotateApiToken, SeekSink, SetAuditRetention, SetForwarding, SetPolicies,
     SetSinkDecoding, UpdateFormation, UpdateSink,
 };
@@ -228,13 +228,6 @@ impl Command {
     /// Whether only the leader may propose the command, which is then never forwarded.
     pub fn is_leader_work(&self) -> bool {
         self.fence().is_some()
-    }
-}
-
-impl Extension {
-    /// Returns the organization that a client request targets; `None` for any other command.
-    pub fn organization(&self) -> Option<&OrgId> {
-        describe_extension(self).request()?.target.org
     }
 }
 

@@ -11,13 +11,13 @@ use crate::support::Cluster;
 use crate::support::make::{self, org};
 
 fn retain(max_age_ms: u64) -> Command {
-    Extension::SetAuditRetention(SetAuditRetention::new(Some(org("acme")), Some(max_age_ms))).into()
+    Command::SetAuditRetention(SetAuditRetention::new(Some(org("acme")), Some(max_age_ms)))
 }
 
 /// Lets time pass and trims. Returns the number of the last removed entry.
 fn trim_after(cluster: &mut Cluster, ms: u64) -> u64 {
     cluster.now += ms;
-    cluster.done(Extension::TrimAudit(TrimAudit::new(cluster.fence(), Some(org("acme")))).into());
+    cluster.done(Command::TrimAudit(TrimAudit::new(cluster.fence(), Some(org("acme")))));
     query::audit_floor(&cluster.rows, Some(&org("acme"))).expect("rows in memory are read").number
 }
 

@@ -4,7 +4,7 @@
 
 use peat_gateway_state::command::{
     ChangeAccess, ChangeClock, ChangeLifecycle, ClockJump, CommitCursors, CreateApiToken,
-    CreateToken, Extension, OpenSession, PutProvider, SignedCertificate,
+    CreateToken, OpenSession, PutProvider, SignedCertificate,
 };
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::query::{clock_gaps, next_expiry};
@@ -63,7 +63,7 @@ fn id(name: &str) -> ScopedId {
 }
 
 fn change(change: ChangeClock) -> Command {
-    Extension::ChangeClock(change).into()
+    Command::ChangeClock(change)
 }
 
 impl Site {

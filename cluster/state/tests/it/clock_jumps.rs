@@ -1,7 +1,7 @@
 //! A jump of the clock removes nothing, and undoing it revives no credential that had ended before.
 
 use peat_gateway_state::command::{
-    ChangeClock, ClockJump, CreateToken, Extension, SetAuditRetention, TrimAudit,
+    ChangeClock, ClockJump, CreateToken, SetAuditRetention, TrimAudit,
 };
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::clock_jump;
@@ -15,7 +15,7 @@ const HOUR_MS: u64 = 3_600_000;
 const YEAR_MS: u64 = 365 * 24 * HOUR_MS;
 
 fn change(change: ChangeClock) -> Command {
-    Extension::ChangeClock(change).into()
+    Command::ChangeClock(change)
 }
 
 /// Does what the leader does when its clock has jumped.
@@ -75,10 +75,10 @@ fn a_reset_revives_only_the_tokens_that_the_jump_alone_has_ended() {
 fn nothing_is_trimmed_by_its_age_until_the_jump_is_confirmed() {
     let mut cluster = Cluster::with_acme();
     let retention = SetAuditRetention::new(Some(org("acme")), Some(HOUR_MS));
-    cluster.done(Extension::SetAuditRetention(retention).into());
+    cluster.done(Command::SetAuditRetention(retention));
     let trim = |cluster: &mut Cluster| {
         cluster
-            .done(Extension::TrimAudit(TrimAudit::new(cluster.fence(), Some(org("acme")))).into());
+            .done(Command::TrimAudit(TrimAudit::new(cluster.fence(), Some(org("acme")))));
         query::audit_floor(&cluster.rows, Some(&org("acme"))).unwrap().number
     };
     jump(&mut cluster);

@@ -55,12 +55,11 @@ fn totals(cluster: &Cluster) -> Totals {
 }
 
 fn request(document: &str, action: DocumentAction) -> Command {
-    Extension::ChangeDocument(ChangeDocument::new(
+    Command::ChangeDocument(ChangeDocument::new(
         (org("acme"), app("alpha")),
         doc(document),
         action,
     ))
-    .into()
 }
 
 fn has_secret(cluster: &Cluster) -> bool {
@@ -159,7 +158,7 @@ fn erasure_takes_several_steps_in_a_long_journal_and_spares_later_writes() {
 
     while !query::erasures(&cluster.rows, &org("acme")).unwrap().is_empty() {
         cluster.done(
-            Extension::ContinueErasure(ContinueErasure::new(cluster.fence(), org("acme"))).into(),
+            Command::ContinueErasure(ContinueErasure::new(cluster.fence(), org("acme"))),
         );
     }
     assert!(!has_secret(&cluster));
@@ -207,11 +206,11 @@ fn record_of_an_erasure_survives_the_upgrade_the_bound_on_deletions_and_its_owne
     let mut unknown =
         ChangeDocument::new((org("other"), app("alpha")), doc("typo"), DocumentAction::Erase);
     assert_eq!(
-        cluster.rejected(Extension::ChangeDocument(unknown.clone()).into()),
+        cluster.rejected(Command::ChangeDocument(unknown.clone())),
         code::FORMATION_NOT_FOUND
     );
     unknown.terms = Some(ErasureTerms { allows_unknown: true, last_version: None });
-    cluster.done(Extension::ChangeDocument(unknown).into());
+    cluster.done(Command::ChangeDocument(unknown));
     cluster.done(make::delete_organization("other"));
     assert!(is_recorded(&cluster, "acme", "old") && is_recorded(&cluster, "other", "typo"));
 

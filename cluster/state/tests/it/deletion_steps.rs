@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use peat_gateway_state::command::{ContinueDeletion, Extension};
+use peat_gateway_state::command::{ContinueDeletion, };
 use peat_gateway_state::query::{DELETION_IN_PROGRESS, deleting_organizations};
 use peat_gateway_state::record::EventKind;
 use peat_gateway_state::version_gates::DELETION_STEPS_FROM;
@@ -39,7 +39,7 @@ pub(crate) fn is_deleting(cluster: &Cluster) -> bool {
 
 pub(crate) fn step(cluster: &Cluster) -> Command {
     let step = ContinueDeletion { fence: cluster.fence(), org_id: org("acme") };
-    Extension::ContinueDeletion(step).into()
+    Command::ContinueDeletion(step)
 }
 
 /// Applies a command, checks that its work was bounded, and returns whether it succeeded.

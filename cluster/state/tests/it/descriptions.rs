@@ -139,7 +139,8 @@ fn whatever_destroys_or_exposes_data_needs_a_role_and_falls_under_the_two_person
 fn an_audit_entry_has_the_true_name_even_if_the_request_is_rejected() {
     let running = running();
     each_request(|command, _, request| {
-        if matches!(command, Command::Extension(_)) {
+        // The commands since version 9 are nested under this tag.
+        if codec::encode(command).starts_with(&[0x82, 0x18, 200]) {
             assert!(
                 !matches!(request.audit, Audit::As(_)),
                 "{command:?} hides behind an older action"

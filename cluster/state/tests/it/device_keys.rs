@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use peat_gateway_state::command::{
-    ChangeLinks, ChangePresence, Entitlement, Extension, LinkChange, PresenceChange,
+    ChangeLinks, ChangePresence, Entitlement, LinkChange, PresenceChange,
     ReportPresence, Transition,
 };
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
@@ -31,8 +31,7 @@ fn cluster_with_devices(version: u16) -> Cluster {
 
 fn change(device: u32, change: PresenceChange) -> Command {
     let formation = (org("acme"), app("alpha"));
-    Extension::ChangePresence(ChangePresence::new(formation, Some(key(device)), vec![change]))
-        .into()
+    Command::ChangePresence(ChangePresence::new(formation, Some(key(device)), vec![change]))
 }
 
 fn keys_of(cluster: &Cluster, device: u32) -> Vec<PublicKey> {
@@ -57,7 +56,7 @@ fn successor_inherits_the_settings_that_it_lacks_and_is_found_by_any_key() {
     let app = app("alpha");
     let budget = LinkChange::SetBudget(Some(7));
     let budget = ChangeLinks::new((org.clone(), app.clone()), Some(key(0)), budget);
-    cluster.done(Extension::ChangeLinks(budget).into());
+    cluster.done(Command::ChangeLinks(budget));
     cluster.done(change(0, PresenceChange::Interval(Some(60_000))));
     cluster.done(change(2, PresenceChange::Interval(Some(20_000))));
     let settings = |cluster: &Cluster, number| {
@@ -86,7 +85,7 @@ fn successor_inherits_the_same_whenever_the_leader_reports_the_removal() {
     let formation = (&id.0, &id.1);
     let report = |cluster: &Cluster, state| {
         let transitions = vec![Transition::new(old, state, Some(5))];
-        Extension::ReportPresence(ReportPresence::new(cluster.fence(), id.clone(), transitions))
+        Command::ReportPresence(ReportPresence::new(cluster.fence(), id.clone(), transitions))
     };
     for removed_before in 0..4 {
         let mut cluster = cluster_with_devices(10);
@@ -97,7 +96,7 @@ fn successor_inherits_the_same_whenever_the_leader_reports_the_removal() {
         cluster.done(report(&cluster, Some(PresenceState::Connected)).into());
         let interval = vec![PresenceChange::Interval(Some(60_000))];
         let steps = [
-            Extension::ChangePresence(ChangePresence::new(id.clone(), Some(old), interval)).into(),
+            Command::ChangePresence(ChangePresence::new(id.clone(), Some(old), interval)),
             enroll::revoke("acme", "alpha", "unit-1", false),
             change(0, PresenceChange::Replace(old)),
         ];
@@ -163,10 +162,10 @@ fn audit_entry_names_the_devices_of_its_keys_since_version_11() {
         let changes = vec![PresenceChange::Replace(enroll::key(1))];
         let mut replace =
             ChangePresence::new((org("acme"), app("alpha")), Some(enroll::key(2)), changes);
-        cluster.done(Extension::ChangePresence(replace.clone()).into());
+        cluster.done(Command::ChangePresence(replace.clone()));
         assert_eq!(names(&cluster), expected("new old"));
 
         replace.derived_names = Some(vec![MeshNodeId::from_trusted("derived")]);
-        assert_eq!(Command::from(Extension::ChangePresence(replace)).minimum_version(), 11);
+        assert_eq!(Command::ChangePresence(replace).minimum_version(), 11);
     }
 }

@@ -10,8 +10,7 @@ use crate::support::{Cluster, enroll};
 
 fn require(is_required: bool) -> Command {
     let changes = [("require_fips".to_owned(), Some(is_required.to_string()))].into();
-    Extension::ChangeSecuritySettings(ChangeSecuritySettings { changes, encrypted_keys: None })
-        .into()
+    Command::ChangeSecuritySettings(ChangeSecuritySettings { changes, encrypted_keys: None })
 }
 
 fn old_keys(cluster: &Cluster) -> Vec<KeyKind> {

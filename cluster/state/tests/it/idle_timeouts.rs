@@ -1,6 +1,6 @@
 //! The idle timeouts of sessions, as security settings.
 
-use peat_gateway_state::command::{ChangeAccess, ChangeSecuritySettings, Extension};
+use peat_gateway_state::command::{ChangeAccess, ChangeSecuritySettings, };
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::{IdleTimeouts, next_expiry};
 use peat_gateway_state::record::{Grant, Grantee, Role};
@@ -15,11 +15,10 @@ const MINUTE_MS: u64 = 60_000;
 fn set(user_minutes: Option<u64>, admin_minutes: Option<u64>) -> Command {
     let changes = [("session_idle_ms", user_minutes), ("admin_session_idle_ms", admin_minutes)]
         .map(|(name, minutes)| (name.to_owned(), minutes.map(|n| (n * MINUTE_MS).to_string())));
-    Extension::ChangeSecuritySettings(ChangeSecuritySettings {
+    Command::ChangeSecuritySettings(ChangeSecuritySettings {
         changes: changes.into(),
         encrypted_keys: None,
     })
-    .into()
 }
 
 /// Returns a cluster with one session, whose holder has this role through a group.

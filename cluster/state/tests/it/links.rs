@@ -1,6 +1,6 @@
 //! Links to peers, with their reports and settings, and the other fields that version 7 adds to older records.
 
-use peat_gateway_state::command::{ChangeLinks, Extension, LinkChange, ReportLinks, UpdateSink};
+use peat_gateway_state::command::{ChangeLinks, LinkChange, ReportLinks, UpdateSink};
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{LinkReport, PEERS_PER_FORMATION_MAX, Peer, PeerLink};
@@ -51,15 +51,14 @@ fn key(number: u32) -> PublicKey {
 }
 
 fn change(device: Option<PublicKey>, change: LinkChange) -> Command {
-    Extension::ChangeLinks(ChangeLinks::new((org("acme"), app("alpha")), device, change)).into()
+    Command::ChangeLinks(ChangeLinks::new((org("acme"), app("alpha")), device, change))
 }
 
 fn report(cluster: &Cluster, device: PublicKey) -> Command {
     let mut report = LinkReport::default();
     report.connections = 1;
     let formation = (org("acme"), app("alpha"));
-    Extension::ReportLinks(ReportLinks::new(cluster.fence(), formation, vec![(device, report)]))
-        .into()
+    Command::ReportLinks(ReportLinks::new(cluster.fence(), formation, vec![(device, report)]))
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use peat_gateway_state::apply::restore::Facts;
 use peat_gateway_state::apply::{Overlay, transit};
-use peat_gateway_state::command::{ConfirmStop, Extension, MoveOrganization, MoveStep};
+use peat_gateway_state::command::{ConfirmStop, MoveOrganization, MoveStep};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::{self, AuditVerdict};
 use peat_gateway_state::record::{Relocation, RelocationPhase};
@@ -15,7 +15,7 @@ use crate::support::make::{self, org};
 use crate::support::{Cluster, Rows, enroll};
 
 fn step(step: MoveStep) -> Command {
-    Extension::MoveOrganization(MoveOrganization::new(org("acme"), step)).into()
+    Command::MoveOrganization(MoveOrganization::new(org("acme"), step))
 }
 
 pub(crate) fn hand_over(receipt: &str) -> Command {
@@ -30,7 +30,7 @@ pub(crate) fn stop(cluster: &mut Cluster) -> Relocation {
     cluster.done(step(MoveStep::Begin));
     let index = relocation(cluster).expect("the move has begun").index;
     cluster
-        .done(Extension::ConfirmStop(ConfirmStop::new(cluster.fence(), org("acme"), index)).into());
+        .done(Command::ConfirmStop(ConfirmStop::new(cluster.fence(), org("acme"), index)));
     relocation(cluster).expect("the move has begun")
 }
 

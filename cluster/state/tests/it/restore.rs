@@ -3,7 +3,7 @@
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::apply::restore::{Backup, Facts, RAISE, Restoration, each_row, raise};
 use peat_gateway_state::command::{
-    ChangeRecovery, ChangeTrust, ClaimEpoch, Extension, Fence, Idempotency, RotationStart,
+    ChangeRecovery, ChangeTrust, ClaimEpoch, Fence, Idempotency, RotationStart,
     TrustChange, UpdateSettings,
 };
 use peat_gateway_state::hash::StateHash;
@@ -272,7 +272,7 @@ fn a_restored_backup_waits_for_its_release_and_its_tokens_admit_nobody() {
     let held = |rows: &Rows| query::origin(rows).expect("readable").expect("an origin").is_held;
     assert_eq!(held(&new.rows), Some(true));
     let release = UpdateSettings { releases_restored: Some(true), ..UpdateSettings::default() };
-    new.done(Extension::ChangeRecovery(ChangeRecovery::FinishReplay(1)).into());
+    new.done(Command::ChangeRecovery(ChangeRecovery::FinishReplay(1)));
     assert_eq!(held(&new.rows), Some(true));
     new.done(Command::UpdateSettings(release));
     assert_eq!(held(&new.rows), Some(false));
@@ -331,9 +331,9 @@ fn every_backup_is_held_until_its_recovery_log_is_replayed_or_waived() {
             ..UpdateSettings::default()
         })
     };
-    let recovery = |change| Command::from(Extension::ChangeRecovery(change));
+    let recovery = |change| Command::ChangeRecovery(change);
     let trust = |change| {
-        Command::from(Extension::ChangeTrust(ChangeTrust::new((org("acme"), app("alpha")), change)))
+        Command::ChangeTrust(ChangeTrust::new((org("acme"), app("alpha")), change))
     };
     let mut start = RotationStart::new(make::sealed(2));
     start.previous_genesis = Some(make::sealed(2));
@@ -371,7 +371,7 @@ fn every_backup_is_held_until_its_recovery_log_is_replayed_or_waived() {
 fn recovery_awaits_the_log_and_records_its_predecessors_only_since_version_11() {
     for version in [10, 11] {
         let mut old = Cluster::with_acme_at(version);
-        old.done(Extension::ChangeRecovery(ChangeRecovery::AddDestination("/b".into())).into());
+        old.done(Command::ChangeRecovery(ChangeRecovery::AddDestination("/b".into())));
         let first = restore(&old.rows, Facts { backup: None, ..facts(12) });
         assert!(!is_held(&first.rows).unwrap());
         assert_eq!(restore_state(&first.rows).unwrap().awaits_log, version == 11);
@@ -395,7 +395,7 @@ fn forced_release_is_audited_in_each_organization_since_version_11() {
         let length =
             |new: &Restored| query::audit_head(&new.rows, Some(&org("acme"))).unwrap().number;
         let before = length(&new);
-        new.done(Extension::ChangeRecovery(ChangeRecovery::Override).into());
+        new.done(Command::ChangeRecovery(ChangeRecovery::Override));
         assert_eq!(length(&new) - before, entries);
     }
 }
@@ -408,7 +408,7 @@ fn rotation_of_a_lost_history_neither_outdates_later_certificates_nor_undoes_a_l
         start.previous_authority = Some(enroll::key(9));
         start.is_emergency = true;
         let change = TrustChange::StartRotation(start.into());
-        Command::from(Extension::ChangeTrust(ChangeTrust::new((org("acme"), app("alpha")), change)))
+        Command::ChangeTrust(ChangeTrust::new((org("acme"), app("alpha")), change))
     };
     let mut lost = Cluster::with_acme();
     for number in 0..4 {
@@ -420,7 +420,7 @@ fn rotation_of_a_lost_history_neither_outdates_later_certificates_nor_undoes_a_l
 
     let mut image = Cluster::with_acme();
     let replay = ChangeRecovery::Replay(Box::new(record.for_version(11)));
-    image.done(Extension::ChangeRecovery(replay).into());
+    image.done(Command::ChangeRecovery(replay));
     let applied = query::formation(&image.rows, &org("acme"), &app("alpha")).unwrap().unwrap();
     let replayed = query::rotation(&image.rows, &org("acme"), &app("alpha")).unwrap();
     assert_eq!([replayed.index, replayed.trusted_from], [applied.revision; 2]);

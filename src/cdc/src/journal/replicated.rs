@@ -6,8 +6,7 @@ use peat_gateway_host::delivery_memory::DeliveryMemory;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
-    CommitCursors, ConfirmStop, CoverageUpdate, CursorAdvance, DeadLetterReport, Extension,
-    PART_BYTES_MAX, ReportCoverage, ReportSink, SettleDeadLetters, SinkUpdate, StagePart,
+    CommitCursors, ConfirmStop, CoverageUpdate, CursorAdvance, DeadLetterReport, PART_BYTES_MAX, ReportCoverage, ReportSink, SettleDeadLetters, SinkUpdate, StagePart,
     StagedDeadLetter, TrimJournal,
 };
 use peat_gateway_state::ids::{AppId, Epoch, Hash32, OrgId, SinkId};
@@ -136,7 +135,7 @@ impl Journal for ReplicatedJournal {
 
     async fn confirm_stop(&self, stopping: &Relocation) -> Result<(), WorkError> {
         let command = ConfirmStop::new(self.work.fence, stopping.org_id.clone(), stopping.index);
-        self.propose(Extension::ConfirmStop(command).into()).await
+        self.propose(Command::ConfirmStop(command)).await
     }
 
     fn sink_positions(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError> {
@@ -286,7 +285,7 @@ impl Journal for ReplicatedJournal {
     async fn report_coverage(&self, sink: &Sink, update: CoverageUpdate) -> Result<(), WorkError> {
         let ids = (sink.org_id.clone(), sink.sink_id.clone());
         let command = ReportCoverage::new(self.work.fence, ids, sink.revision, update);
-        self.propose(Extension::ReportCoverage(command).into()).await
+        self.propose(Command::ReportCoverage(command)).await
     }
 
     async fn commit(&self, advances: Vec<CursorAdvance>) -> Result<(), WorkError> {

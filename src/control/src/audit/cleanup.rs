@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use peat_gateway_leader::LeaderWork;
-use peat_gateway_state::command::{Extension, TrimAudit};
+use peat_gateway_state::command::{Command, TrimAudit};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 
@@ -53,7 +53,7 @@ async fn step(
         }
         let before = removable(work, chain.clone()).await?;
         if before.entries > 0 {
-            work.propose(Extension::TrimAudit(TrimAudit::new(work.fence, chain.clone())).into())
+            work.propose(Command::TrimAudit(TrimAudit::new(work.fence, chain.clone())))
                 .await?;
         }
         // A trim stops at an entry that doesn't verify.

@@ -1,7 +1,7 @@
 //! Reads and changes how long an audit chain's entries are kept.
 
 use peat_gateway_api_types::AuditRetentionView;
-use peat_gateway_state::command::{Extension, SetAuditRetention};
+use peat_gateway_state::command::{Command, SetAuditRetention};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::{Reader, query};
 
@@ -50,7 +50,7 @@ impl Audit {
                 authorize(&call.caller, Operation::ForwardAudit, Resource::Platform)?;
             }
         }
-        let command = Extension::SetAuditRetention(SetAuditRetention::new(org.clone(), max_age_ms));
+        let command = Command::SetAuditRetention(SetAuditRetention::new(org.clone(), max_age_ms));
         let index = self.store.propose(call, command.into()).await?.index;
         Ok(Reply {
             value: view(self.store.read_since(index).await?.reader(), org.as_ref())?,

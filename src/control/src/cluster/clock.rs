@@ -1,6 +1,6 @@
 //! Resolves a jump of the cluster's clock.
 
-use peat_gateway_state::command::{ChangeClock, Extension};
+use peat_gateway_state::command::{ChangeClock, Command};
 
 use crate::access::{Operation, Resource, authorize};
 use crate::cluster::settings::ReplicatedSettings;
@@ -13,6 +13,6 @@ impl ReplicatedSettings {
     /// `clock_conflict`.
     pub async fn change_clock(&self, call: &Call, change: ChangeClock) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::UpdateSettings, Resource::Platform)?;
-        Ok(self.store.propose(call, Extension::ChangeClock(change).into()).await?.map(drop))
+        Ok(self.store.propose(call, Command::ChangeClock(change)).await?.map(drop))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use peat_gateway_api_types::{LinkBudget, LinkView};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::{ChangeLinks, Extension, LinkChange};
+use peat_gateway_state::command::{ChangeLinks, LinkChange};
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{LinkReport, LinkSettings};
 use peat_gateway_state::{Command, Reader, query};
@@ -112,7 +112,7 @@ impl Links {
         let derived_names = self.rosters.derived_names(&scope, device.as_slice()).await?;
         let mut command = ChangeLinks::new((scope.org, scope.app), device, change);
         command.derived_names = derived_names;
-        let command = Command::Extension(Extension::ChangeLinks(command));
+        let command = Command::ChangeLinks(command);
         Ok(self.store.propose(call, command).await?.map(drop))
     }
 }

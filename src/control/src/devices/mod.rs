@@ -25,7 +25,7 @@ use std::sync::Arc;
 use peat_gateway_api_types::{
     DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate, RelayView,
 };
-use peat_gateway_state::command::{ChangePresence, Extension, PresenceChange};
+use peat_gateway_state::command::{ChangePresence, Command, PresenceChange};
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::{Reader, query};
 
@@ -196,7 +196,7 @@ impl Devices {
             changes.into_iter().flatten().collect(),
         );
         command.derived_names = derived_names;
-        Ok(self.store.propose(call, Extension::ChangePresence(command).into()).await?.index)
+        Ok(self.store.propose(call, Command::ChangePresence(command)).await?.index)
     }
 
     /// Returns the key of a device's predecessor. One with the device's own node ID is the revoked holder of that ID.

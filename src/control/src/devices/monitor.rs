@@ -7,7 +7,7 @@ use peat_gateway_api_types::EventOptions;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::{Activation, Periodic};
 use peat_gateway_leader::LeaderWork;
-use peat_gateway_state::command::{Extension, PEERS_PER_COMMAND_MAX, ReportPresence, Transition};
+use peat_gateway_state::command::{Command, PEERS_PER_COMMAND_MAX, ReportPresence, Transition};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::PresenceState;
 use peat_gateway_state::{ReadError, Reader, query};
@@ -56,7 +56,7 @@ impl Devices {
         for (formation, transitions) in reports {
             for chunk in transitions.chunks(PEERS_PER_COMMAND_MAX) {
                 let command = ReportPresence::new(work.fence, formation.clone(), chunk.to_vec());
-                work.propose(Extension::ReportPresence(command).into()).await?;
+                work.propose(Command::ReportPresence(command)).await?;
             }
         }
         Ok(())

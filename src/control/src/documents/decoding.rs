@@ -8,7 +8,7 @@ use peat_gateway_api_types::{ApplicationKeyView, DocumentView};
 use peat_gateway_documents::AsOf;
 use peat_gateway_keys::{Binding, SecretKind};
 use peat_gateway_mesh::decode::{self, ApplicationKey, KEY_BYTES};
-use peat_gateway_state::command::{Extension, SetApplicationKey};
+use peat_gateway_state::command::{Command, SetApplicationKey};
 use peat_gateway_state::record::{Decoding, SealedSecret};
 use peat_gateway_state::{Reader, keys, query};
 use serde_json::value::RawValue;
@@ -134,7 +134,7 @@ impl Documents {
         }
         let command = SetApplicationKey::new((scope.org.clone(), scope.app.clone()), sealed);
         let index =
-            self.store.propose(call, Extension::SetApplicationKey(command).into()).await?.index;
+            self.store.propose(call, Command::SetApplicationKey(command)).await?.index;
         self.try_key(self.store.read_since(index).await?, scope).await
     }
 

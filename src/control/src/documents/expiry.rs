@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use peat_gateway_host::periodic::{Activation, Periodic};
 use peat_gateway_leader::LeaderWork;
-use peat_gateway_state::command::{Extension, TrimPastVersions};
+use peat_gateway_state::command::{Command, TrimPastVersions};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
 use peat_gateway_state::record::Formation;
 use peat_gateway_state::{ReadError, Reader, Space, keys, query};
@@ -40,7 +40,7 @@ async fn pass(work: &LeaderWork) -> Activation {
             }
             let documents = overdue.iter().map(|one| one.document.clone()).collect();
             let command = TrimPastVersions::new(work.fence, formation.clone(), documents);
-            work.propose(Extension::TrimPastVersions(command).into()).await?;
+            work.propose(Command::TrimPastVersions(command)).await?;
             // A command deletes a bounded number of versions, so the same documents are examined again.
             after = overdue.first().and_then(|first| first.preceding.clone());
             previous = overdue;

@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::{DocumentStatus, DocumentTotalsView, PoliciesBody, PoliciesView};
 use peat_gateway_cdc::Erased;
-use peat_gateway_state::command::{ChangeDocument, Extension, SetPolicies};
+use peat_gateway_state::command::{ChangeDocument, Command, SetPolicies};
 use peat_gateway_state::ids::{DocumentKey, Hash32};
 use peat_gateway_state::query::erased_document;
 use peat_gateway_state::record::{DeletionReason, DocumentAction, Formation};
@@ -69,7 +69,7 @@ impl Documents {
         let mut command = SetPolicies::new((scope.org, scope.app), expected_revision, policies);
         // Repeating the stored value works before an upgrade is finished, too.
         command.peat_defaults = body.peat_defaults.filter(|is_on| *is_on != has_defaults);
-        let index = self.store.propose(call, Extension::SetPolicies(command).into()).await?.index;
+        let index = self.store.propose(call, Command::SetPolicies(command)).await?.index;
         view.revision = index;
         Ok(Reply { value: view, index })
     }
@@ -134,7 +134,7 @@ impl Documents {
         let scope = FormationRef::new(command.org_id.clone(), command.app_id.clone());
         let key = command.document.clone();
         let index =
-            self.store.propose(call, Extension::ChangeDocument(command).into()).await?.index;
+            self.store.propose(call, Command::ChangeDocument(command)).await?.index;
         Ok(Reply {
             value: status(self.store.read_since(index).await?.reader(), call, &scope, &key)?,
             index,

@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use peat_gateway_auth::service::expiry_time;
 use peat_gateway_mesh::announcement::CERTIFICATES;
 use peat_gateway_mesh::certificate::MeshCertificate;
-use peat_gateway_state::command::{Entitlement, Extension, Relearn, Relearned, RevokeCertificate};
+use peat_gateway_state::command::{Entitlement, Relearn, Relearned, RevokeCertificate};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{AdmissionBasis, Revocation};
@@ -158,7 +158,7 @@ impl Enrollment {
             (Command::RevokeCertificate(revoke), Some(rejection))
         } else if is_relearned {
             let relearn = Relearn::new((scope.org, scope.app), Relearned::Certificate(signed));
-            (Extension::Relearn(relearn).into(), None)
+            (Command::Relearn(relearn), None)
         } else if signed.expires_at != 0 && signed.expires_at <= expiry_time(reader)? {
             let detail = format!("the certificate for '{node_id}' has expired; enroll again");
             return Err(Error::new(Kind::Conflict, code::CERTIFICATE_EXPIRED, detail));

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use peat_gateway_auth::service::expiry_time;
 use peat_gateway_mesh::announcement::{CERTIFICATES, REVOCATIONS, SignedRevocation};
 use peat_gateway_mesh::frame::Frame;
-use peat_gateway_state::command::{Extension, Relearn, Relearned};
+use peat_gateway_state::command::{Command, Relearn, Relearned};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::record::Revocation;
 use peat_gateway_state::{Envelope, Reader, query};
@@ -74,7 +74,7 @@ impl Enrollment {
             revoked_at: found.timestamp_ms,
             reason: found.reason,
         };
-        let command = Extension::Relearn(Relearn::new((org.clone(), app.clone()), revocation));
+        let command = Command::Relearn(Relearn::new((org.clone(), app.clone()), revocation));
         let envelope = Envelope::new(self.store.node_actor(), command.into());
         // Every device may hold the revocation, and each rejection by `apply` would stay in the audit log.
         if dry_run(&self.store.read_local().await?, &envelope).is_ok() {

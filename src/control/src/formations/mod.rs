@@ -21,7 +21,7 @@ use std::sync::{Arc, OnceLock};
 use peat_gateway_api_types::{EnrollmentBody, FormationSpec, SpecUsage};
 use peat_gateway_keys::Keyring;
 use peat_gateway_net::guard;
-use peat_gateway_state::command::{DeleteFormation, Extension, SendDeletions, UpdateFormation};
+use peat_gateway_state::command::{DeleteFormation, SendDeletions, UpdateFormation};
 use peat_gateway_state::ids::{AppId, PublicKey};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{EnrollmentSettings, Formation, FormationStatus, MeshAccess};
@@ -307,7 +307,7 @@ impl Formations {
             );
             return Err(Error::new(Kind::Conflict, "formation_exists", detail));
         }
-        let command = Extension::SendDeletions(SendDeletions::new(org, app));
+        let command = Command::SendDeletions(SendDeletions::new(org, app));
         Ok(self.store.propose(call, command.into()).await?.map(drop))
     }
 

@@ -11,7 +11,7 @@ use peat_gateway_mesh::certificate::{Claims, MeshCertificate};
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_mesh::identity::endpoint_id;
 use peat_gateway_state::command::{
-    ChangeTrust, Extension, REISSUED_MAX, Reissue, RotationStart, TrustChange,
+    ChangeTrust, Command, REISSUED_MAX, Reissue, RotationStart, TrustChange,
 };
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::outcome::code;
@@ -149,7 +149,7 @@ impl Formations {
         change: TrustChange,
     ) -> Result<u64, Error> {
         let command = ChangeTrust::new((scope.org.clone(), scope.app.clone()), change);
-        Ok(self.store.propose(call, Extension::ChangeTrust(command).into()).await?.index)
+        Ok(self.store.propose(call, Command::ChangeTrust(command)).await?.index)
     }
 }
 

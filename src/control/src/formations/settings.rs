@@ -1,7 +1,7 @@
 //! Reads and changes a formation's [`FormationSettings`], whatever fields they have.
 
 use peat_gateway_api_types::{FormationSettings, Strict, check_ranges};
-use peat_gateway_state::command::{ChangeFormationSettings, Extension};
+use peat_gateway_state::command::{ChangeFormationSettings, Command};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::formation_settings;
 use serde::Deserialize as _;
@@ -57,7 +57,7 @@ impl Formations {
             app_id: scope.app.clone(),
             changes,
         };
-        let command = Extension::ChangeFormationSettings(command).into();
+        let command = Command::ChangeFormationSettings(command);
         let index = self.store.propose(call, command).await?.index;
         read(&self.store.read_since(index).await?, &scope)
     }

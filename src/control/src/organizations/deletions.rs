@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
-    ConfirmStop, ContinueDeletion, ContinueErasure, Extension, Fence,
+    ConfirmStop, ContinueDeletion, ContinueErasure, Command, Fence,
 };
 use peat_gateway_state::query::{deleting_organizations, is_held};
 use peat_gateway_state::record::RelocationPhase;
@@ -41,13 +41,13 @@ pub async fn finish_deletions(work: LeaderWork) {
     }
 }
 
-fn next_steps(view: &dyn Reader, fence: Fence) -> Result<Vec<Extension>, ReadError> {
+fn next_steps(view: &dyn Reader, fence: Fence) -> Result<Vec<Command>, ReadError> {
     let deleting = deleting_organizations(view)?.into_iter();
     let mut steps = Vec::from_iter(
-        deleting.map(|org_id| Extension::ContinueDeletion(ContinueDeletion { fence, org_id })),
+        deleting.map(|org_id| Command::ContinueDeletion(ContinueDeletion { fence, org_id })),
     );
     let erasing = query::erasing_organizations(view)?.into_iter();
-    steps.extend(erasing.map(|org| Extension::ContinueErasure(ContinueErasure::new(fence, org))));
+    steps.extend(erasing.map(|org| Command::ContinueErasure(ContinueErasure::new(fence, org))));
     if is_held(view)? {
         // Delivery confirms that it has stopped for a move, but it hasn't started here.
         let stopping = query::relocations(view)?
@@ -55,7 +55,7 @@ fn next_steps(view: &dyn Reader, fence: Fence) -> Result<Vec<Extension>, ReadErr
             .filter(|one| one.phase == RelocationPhase::Stopping);
         steps.extend(
             stopping
-                .map(|one| Extension::ConfirmStop(ConfirmStop::new(fence, one.org_id, one.index))),
+                .map(|one| Command::ConfirmStop(ConfirmStop::new(fence, one.org_id, one.index))),
         );
     }
     Ok(steps)

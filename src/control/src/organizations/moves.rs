@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use peat_gateway_api_types::{MoveState, MoveView};
-use peat_gateway_state::command::{Extension, MoveOrganization, MoveStep};
+use peat_gateway_state::command::{Command, MoveOrganization, MoveStep};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::restore_state;
 use peat_gateway_state::record::{Relocation, RelocationPhase};
@@ -67,7 +67,7 @@ impl Moves {
         {
             return Err(StoredRejection::from(Message::RecoveryLogMissing).render().into());
         }
-        let command = Extension::MoveOrganization(MoveOrganization::new(org.clone(), step));
+        let command = Command::MoveOrganization(MoveOrganization::new(org.clone(), step));
         let index = self.store.propose(call, command.into()).await?.index;
         let (mut value, release_code) = view(&self.store.read_since(index).await?, &org)?;
         value.release_code = release_code.filter(|_| is_handover);

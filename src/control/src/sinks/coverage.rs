@@ -5,7 +5,7 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_cdc::coverage::{self, Gap};
 use peat_gateway_cdc::{DeliveryHistory, Erased, Reach};
-use peat_gateway_state::command::{ChangeCoverage, CoverageChange, Extension};
+use peat_gateway_state::command::{ChangeCoverage, CoverageChange, Command};
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::query::erased_document;
 use peat_gateway_state::record::{
@@ -152,7 +152,7 @@ impl Sinks {
         let org = org_id(org)?;
         let sink = sink_id(sink)?;
         let command =
-            Extension::ChangeCoverage(ChangeCoverage::new(org.clone(), sink.clone(), change));
+            Command::ChangeCoverage(ChangeCoverage::new(org.clone(), sink.clone(), change));
         let index = self.store.propose(call, command.into()).await?.index;
         let snapshot = self.store.read_since(index).await?;
         Ok(Reply {

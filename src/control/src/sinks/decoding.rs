@@ -1,6 +1,6 @@
 //! Which encoded content a sink receives as JSON. (ADR 0063)
 
-use peat_gateway_state::command::{Extension, SetSinkDecoding};
+use peat_gateway_state::command::{Command, SetSinkDecoding};
 use peat_gateway_state::query;
 use peat_gateway_state::record::Decoding;
 
@@ -42,7 +42,7 @@ impl Sinks {
         let command = SetSinkDecoding::new(org_id(org)?, sink_id(sink)?, decoding);
         Ok(self
             .store
-            .propose(call, Extension::SetSinkDecoding(command).into())
+            .propose(call, Command::SetSinkDecoding(command))
             .await?
             .map(|_| decoding))
     }

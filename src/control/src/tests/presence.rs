@@ -5,7 +5,7 @@ use peat_gateway_api_types::{FormationPresence, PresenceUpdate, RotationBody};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::virtual_clock::VirtualClock;
 use peat_gateway_state::command::{
-    Extension, LinkChange, RecordPeers, ReportLinks, ReportPresence,
+    Command, LinkChange, RecordPeers, ReportLinks, ReportPresence,
 };
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::record::{
@@ -84,7 +84,7 @@ impl Site {
         let mut report = query::link_report(&*self.cluster.view(), &org_id, &app_id, &key).unwrap();
         change(&mut report);
         let command = ReportLinks::new(self.cluster.fence(), (org_id, app_id), vec![(key, report)]);
-        self.cluster.lead(Extension::ReportLinks(command).into());
+        self.cluster.lead(Command::ReportLinks(command));
     }
 
     async fn visit(&mut self, key: PublicKey, ms: u64) {
@@ -105,7 +105,7 @@ impl Site {
             for (formation, transitions) in reports {
                 count += transitions.len();
                 let command = ReportPresence::new(self.cluster.fence(), formation, transitions);
-                self.cluster.lead(Extension::ReportPresence(command).into());
+                self.cluster.lead(Command::ReportPresence(command));
             }
         }
         count

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use futures_util::future::OptionFuture;
-use peat_gateway_state::command::Extension;
+use peat_gateway_state::command::Command;
 use peat_gateway_state::ids::{AppId, PublicKey};
 use peat_gateway_state::query;
 use peat_gateway_state::space::ReadError;
@@ -172,7 +172,7 @@ impl<J: Journal> ObservationTask<J> {
             let journal = self.context.proposer.journal.clone();
             // Without this record, the next leader only assumes a longer outage.
             let record =
-                async move { drop(journal.propose(Extension::RecordUptime(command).into()).await) };
+                async move { drop(journal.propose(Command::RecordUptime(command)).await) };
             self.recording = Some(AbortOnDropHandle::new(tokio::spawn(record)));
         }
         let jobs = self.context.jobs.clone();

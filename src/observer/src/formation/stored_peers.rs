@@ -7,7 +7,7 @@ use std::time::Duration;
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::dialect::Dialect;
-use peat_gateway_state::command::{Extension, PEERS_PER_COMMAND_MAX, RecordPeers, ReportLinks};
+use peat_gateway_state::command::{PEERS_PER_COMMAND_MAX, RecordPeers, ReportLinks};
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::record::{LinkReport, Peer, PeerDialect, PeerLink};
 use peat_gateway_state::space::ReadError;
@@ -185,7 +185,7 @@ impl<J: Journal> PeerWriter<J> {
             devices.iter().filter_map(|(key, one)| Some((*key, one.report.clone()?))).collect();
         if !reports.is_empty() {
             let command = ReportLinks::new(fence, (org.clone(), self.app.clone()), reports);
-            let command = Extension::ReportLinks(command).into();
+            let command = Command::ReportLinks(command);
             self.proposer.propose(&command).await?;
         }
         Ok(())

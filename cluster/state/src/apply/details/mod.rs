@@ -5,6 +5,7 @@
 
 mod admission;
 mod fields;
+mod given;
 mod monitoring;
 mod recovery;
 
@@ -13,14 +14,10 @@ use super::chain::set_mark;
 use super::overlay::Overlay;
 use super::version;
 use super::work::truncated;
-use crate::command::maintenance::ChangeClock;
-use crate::command::{
-    ChangeAccess, ChangeLifecycle, Command, Entitlement, Extension, LinkChange, MoveStep, Origin,
-    StartJob,
-};
+use crate::command::{Command, Origin};
 use crate::description::{AuditName, OPERATION_DETAIL};
 use crate::outcome::Outcome;
-use crate::record::{AuditDetail, AuditMark, DocumentAction};
+use crate::record::{AuditDetail, AuditMark};
 use crate::rejection::Verdict;
 use crate::space::ReadError;
 use crate::version_gates::{DESCRIPTIONS_FROM, IDENTITY_FROM};
@@ -56,7 +53,7 @@ impl Draft {
         if version < IDENTITY_FROM {
             return Ok(None);
         }
-        let mut given = given(command);
+        let mut given = given::of(command);
         if version >= DESCRIPTIONS_FROM {
             given.splice(..0, name.map(|name| AuditDetail::new(OPERATION_DETAIL, name.word())));
             given.extend(recovery::chosen_secret(command));
@@ -129,149 +126,6 @@ impl Draft {
         let number = append(overlay, details)?;
         mark.map_or(Ok(()), |(org, mark)| set_mark(overlay, Some(org), mark, number))
     }
-}
-
-fn given(command: &Command) -> Vec<AuditDetail> {
-    let key = |key| AuditDetail::new("public_key", key);
-    let reason = |reason: &str| AuditDetail::new("reason", reason.trim());
-    match command {
-        Command::IssueCertificate(c) if matches!(c.entitlement, Entitlement::Unsigned(_)) => {
-            vec![key(c.certificate.subject), AuditDetail::new("unsigned", true)]
-        }
-        Command::IssueCertificate(c) => vec![key(c.certificate.subject)],
-        Command::RenewCertificate(c) => vec![key(c.certificate.subject)],
-        Command::RequestEnrollment(c) => vec![key(c.subject)],
-        Command::RevokeCertificate(c) => {
-            let token = c.revokes_token.map(|revokes| {
-                AuditDetail::new("revokes_token", if revokes { "true" } else { "false" })
-            });
-            c.subject.map(key).into_iter().chain([reason(&c.reason)]).chain(token).collect()
-        }
-        Command::DeleteFormation(c) if c.sends_deletions == Some(true) => {
-            vec![AuditDetail::new("sends_deletions", "true")]
-        }
-        Command::DenyEnrollment(c) => vec![key(c.subject), reason(&c.reason)],
-        Command::DiscardDeadLetters(c) => vec![reason(&c.reason)],
-        Command::StartJob(StartJob::Verify(_)) => vec![AuditDetail::new("started", "verify")],
-        Command::StartJob(StartJob::Backup) => vec![AuditDetail::new("started", "backup")],
-        Command::StartJob(StartJob::VerifySink { sink_id, repair, .. }) => vec![
-            AuditDetail::new("started", "verify_sink"),
-            AuditDetail::new("sink", sink_id.as_str()),
-            AuditDetail::new("repair", if *repair { "true" } else { "false" }),
-        ],
-        Command::Extension(Extension::ChangeLinks(c)) => {
-            let change = match c.change {
-                LinkChange::SetBudget(Some(bytes)) => {
-                    AuditDetail::new("hourly_budget_bytes", bytes)
-                }
-                LinkChange::SetBudget(None) => AuditDetail::new("hourly_budget_bytes", "none"),
-                LinkChange::Check => AuditDetail::new("started", "check"),
-                LinkChange::Dismiss => AuditDetail::new("dismissed", "outstanding documents"),
-            };
-            let names = monitoring::of_names(c.derived_names.as_deref());
-            c.device.map(key).into_iter().chain([change]).chain(names).collect()
-        }
-        Command::Extension(extension) => of_extension(extension),
-        Command::ImportAudit(c) => vec![AuditDetail::new("entries", c.entries.len())],
-        Command::ChangeAccess(change) => match &**change {
-            ChangeAccess::Lifecycle(ChangeLifecycle::PutEntry(c)) => vec![
-                AuditDetail::new("id", &c.id),
-                AuditDetail::new("members_added", c.added.join(" ")),
-                AuditDetail::new("members_removed", c.removed.join(" ")),
-            ],
-            _ => Vec::new(),
-        },
-        Command::CancelJob(c) => vec![AuditDetail::new("cancelled", c.index)],
-        _ => Vec::new(),
-    }
-}
-
-/// Returns the details of a request that was added after version 8.
-fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
-    let detail = AuditDetail::new;
-    match extension {
-        Extension::SetPolicies(c) => {
-            let policies =
-                c.policies.iter().take(crate::record::POLICIES_MAX).map(ToString::to_string);
-            let policies = policies.chain(c.policies.is_empty().then(|| "none".to_owned()));
-            let defaults = c.peat_defaults.map(|is_on| detail("peat_defaults", is_on.to_string()));
-            policies.map(|text| detail("policy", text)).chain(defaults).collect()
-        }
-        Extension::ChangeDocument(c) => vec![match &c.action {
-            DocumentAction::Erase => detail("document", "erased".to_owned()),
-            DocumentAction::Resolve(None) => detail("resolved", "current".to_owned()),
-            DocumentAction::Resolve(Some(heads)) => detail(
-                "resolved",
-                heads.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
-            ),
-        }],
-        Extension::SetApplicationKey(c) => {
-            vec![detail(
-                "application_key",
-                if c.key.is_some() { "set" } else { "removed" }.to_owned(),
-            )]
-        }
-        Extension::SetSinkDecoding(c) => vec![
-            detail("decode_records", c.decoding.records.to_string()),
-            detail("decrypt", c.decoding.decrypt.to_string()),
-        ],
-        Extension::SetAuditRetention(c) => {
-            vec![detail(
-                "audit_max_age_ms",
-                c.max_age_ms.map_or_else(|| "none".to_owned(), |ms| ms.to_string()),
-            )]
-        }
-        Extension::ChangeCoverage(c) => {
-            c.change.details().into_iter().map(|(name, value)| detail(name, value)).collect()
-        }
-        Extension::ChangeFormationSettings(c) => of_settings(&c.changes),
-        Extension::ChangeSecuritySettings(c) => of_settings(&c.changes),
-        Extension::ChangeClock(ChangeClock::RecordJump(jump)) => {
-            vec![AuditDetail::new("from", jump.from), AuditDetail::new("to", jump.to)]
-        }
-        Extension::ChangeClock(ChangeClock::ForceReset) => {
-            vec![detail("reset", "forced".to_owned())]
-        }
-        Extension::SendDeletions(_) => vec![detail("deletions", "sent".to_owned())],
-        Extension::ChangeDirectory(c) => recovery::of_directory(&c.change),
-        Extension::ChangeTrust(c) => recovery::of_trust(&c.change),
-        Extension::ChangeRecovery(c) => recovery::of_recovery(c),
-        Extension::Relearn(c) => recovery::of_relearned(&c.signed),
-        Extension::ChangePresence(c) => monitoring::of_presence(c),
-        Extension::SetNotifier(c) => monitoring::of_notifier(c),
-        Extension::MoveOrganization(c) => match &c.step {
-            MoveStep::Begin => vec![detail("move", "begun".to_owned())],
-            MoveStep::Cancel => vec![detail("move", "canceled".to_owned())],
-            MoveStep::HandOver { receipt, replaces } => vec![
-                detail(
-                    "move",
-                    if *replaces { "handed over again" } else { "handed over" }.to_owned(),
-                ),
-                detail("receipt", receipt.clone()),
-            ],
-            MoveStep::Accept(_) => vec![detail("move", "accepted".to_owned())],
-        },
-        Extension::ChangeLinks(_)
-        | Extension::ChangeClock(_)
-        | Extension::ContinueDeletion(_)
-        | Extension::RecordUptime(_)
-        | Extension::ConfirmStop(_)
-        | Extension::ReportPresence(_)
-        | Extension::ReportNotifier(_)
-        | Extension::TrimPastVersions(_)
-        | Extension::ReportCoverage(_)
-        | Extension::ReportLinks(_)
-        | Extension::ContinueErasure(_)
-        | Extension::TrimAudit(_) => Vec::new(),
-    }
-}
-
-/// Returns the details of a change to settings that are stored by name.
-fn of_settings(changes: &[(String, Option<String>)]) -> Vec<AuditDetail> {
-    let detail = |(name, value): &(String, Option<String>)| {
-        AuditDetail::new(name, value.as_deref().unwrap_or("default"))
-    };
-    changes.iter().map(detail).collect()
 }
 
 /// Returns a created record's non-empty fields, a deleted record's former fields, or the fields that changed.

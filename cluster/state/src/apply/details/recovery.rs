@@ -1,7 +1,7 @@
 //! The details of requests about rotations, relearning, the recovery log and the trust in a directory.
 
 use crate::command::recovery::ChangeRecovery;
-use crate::command::{Command, DirectoryChange, Extension, Relearned, TrustChange};
+use crate::command::{Command, DirectoryChange, Relearned, TrustChange};
 use crate::record::AuditDetail;
 use crate::record::recovery::RecoveryFact;
 
@@ -39,7 +39,7 @@ pub(super) fn of_trust(change: &TrustChange) -> Vec<AuditDetail> {
 
 /// Returns the detail of a rotation whose caller supplied the new secret.
 pub(super) fn chosen_secret(command: &Command) -> Option<AuditDetail> {
-    let Command::Extension(Extension::ChangeTrust(trust)) = command else { return None };
+    let Command::ChangeTrust(trust) = command else { return None };
     let TrustChange::StartRotation(start) = &trust.change else { return None };
     start.is_secret_chosen.map(|is_chosen| AuditDetail::new("secret_chosen", is_chosen))
 }

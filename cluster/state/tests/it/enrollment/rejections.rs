@@ -47,7 +47,7 @@ pub(crate) fn cases() -> Vec<Case> {
     let wider = SignedCertificate { permissions: permission::ALL, ..signed("n1", 1) };
     let finish = ChangeTrust::new((org("acme"), app("alpha")), TrustChange::FinishRotation(1));
     vec![
-        (code::ROTATION_CONFLICT, Conflict, Extension::ChangeTrust(finish).into()),
+        (code::ROTATION_CONFLICT, Conflict, Command::ChangeTrust(finish)),
         (code::QUOTA_EXCEEDED, TooMany, operator(signed("n9", 9))),
         (code::INVALID_NODE_ID, Invalid, operator(signed("", 9))),
         (code::INVALID_NODE_ID, Invalid, operator(signed("a\nb", 9))),

@@ -22,7 +22,7 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     positioned.longitude_field = Some("x".into());
     samples.add("position", &positioned);
     let set = SetPolicies::new((org("acme"), app("alpha")), None, vec![positioned]);
-    samples.add("SetPolicies-position", &Extension::SetPolicies(set));
+    samples.add("SetPolicies-position", &super::Extension(Command::SetPolicies(set)));
     let mut policies = CollectionPolicies::default();
     policies.policies = vec![policy.clone()];
     policies.revision = 1;
@@ -79,13 +79,13 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     samples.add("full", &decode);
     samples.add("full", &retain);
     samples.add("full", &trim);
-    samples.add_variants(&[
-        Extension::SetPolicies(set),
-        Extension::ChangeDocument(change),
-        Extension::ContinueErasure(step),
-        Extension::SetApplicationKey(key),
-        Extension::SetSinkDecoding(decode),
-        Extension::SetAuditRetention(retain),
-        Extension::TrimAudit(trim),
+    samples.add_nested(&[
+        Command::SetPolicies(set),
+        Command::ChangeDocument(change),
+        Command::ContinueErasure(step),
+        Command::SetApplicationKey(key),
+        Command::SetSinkDecoding(decode),
+        Command::SetAuditRetention(retain),
+        Command::TrimAudit(trim),
     ]);
 }

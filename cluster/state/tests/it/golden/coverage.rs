@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use peat_gateway_state::Command;
+
 use super::{crate_root, read_golden};
 
 /// Returns the types in a source file that derive `Encode`, with the variants of each enum.
@@ -56,6 +58,11 @@ fn no_stored_type_or_variant_lacks_golden_bytes() {
                 assert!(golden.contains_key(&label), "{name}::{variant} has no golden bytes");
             }
         }
+    }
+    let commands = [read_golden("Command"), read_golden("Extension")];
+    for name in Command::NAMES {
+        let is_present = commands.iter().any(|golden| golden.contains_key(&format!("v1 {name}")));
+        assert!(is_present, "Command::{name} has no golden bytes");
     }
     assert!(seen > 50, "found only {seen} types; the source layout may have changed");
 }

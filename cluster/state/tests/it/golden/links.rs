@@ -3,7 +3,7 @@
 use peat_gateway_state::Command;
 use peat_gateway_state::command::{
     ChangeClock, ChangeFormationSettings, ChangeLinks, ChangeSecuritySettings, ClockJump,
-    ContinueDeletion, Extension, Fence, LinkChange, ReportLinks,
+    ContinueDeletion, Fence, LinkChange, ReportLinks,
 };
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::record::{DeviceLinkSettings, LinkReport, LinkSettings, PendingDeletion};
@@ -43,16 +43,16 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     samples.add("named", &named);
     let reports = ReportLinks::new(fence, (org("acme"), app("alpha")), vec![(device, report)]);
     samples.add("full", &reports);
-    let change = Extension::ChangeLinks(change);
-    samples.add_variants(&[change.clone(), Extension::ReportLinks(reports)]);
-    samples.add_variants(&[Command::Extension(change)]);
+    let change = Command::ChangeLinks(change);
+    samples.add_nested(&[change.clone(), Command::ReportLinks(reports)]);
+    samples.add("Extension", &change);
     let changes = vec![("a_ms".to_owned(), Some("1".to_owned())), ("b".to_owned(), None)];
     let security = ChangeSecuritySettings { changes: changes.clone(), encrypted_keys: None };
     samples.add("full", &security);
-    samples.add_variants(&[Extension::ChangeSecuritySettings(security)]);
+    samples.add_nested(&[Command::ChangeSecuritySettings(security)]);
     let settings = ChangeFormationSettings { org_id: org("acme"), app_id: app("alpha"), changes };
     samples.add("full", &settings);
-    samples.add_variants(&[Extension::ChangeFormationSettings(settings)]);
+    samples.add_nested(&[Command::ChangeFormationSettings(settings)]);
     let jump = ClockJump { from: 1, to: 2 };
     let deletion = ContinueDeletion { fence, org_id: org("acme") };
     samples.add("full", &jump);
@@ -63,9 +63,9 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
         ChangeClock::Reset,
         ChangeClock::ForceReset,
     ]);
-    samples.add_variants(&[
-        Extension::ChangeClock(ChangeClock::Reset),
-        Extension::ContinueDeletion(deletion),
+    samples.add_nested(&[
+        Command::ChangeClock(ChangeClock::Reset),
+        Command::ContinueDeletion(deletion),
     ]);
     samples.add(
         "full",

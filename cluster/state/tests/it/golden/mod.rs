@@ -44,7 +44,7 @@ use peat_gateway_state::{
 };
 
 pub(crate) use self::enrollment::commands as enrollment_commands;
-use self::samples::{Samples, variant_name};
+use self::samples::{Extension, Samples, variant_name};
 use self::tenants::{formation, organization, quotas};
 use crate::samples::commands;
 use crate::support::make::{self, app, doc, hash, org, sink_id};
@@ -428,7 +428,7 @@ pub(crate) fn all_commands() -> Vec<Command> {
     let access = of::<ChangeAccess>(&samples, "ChangeAccess").into_iter();
     of::<Command>(&samples, "Command")
         .into_iter()
-        .chain(of::<Extension>(&samples, "Extension").into_iter().map(Into::into))
+        .chain(of::<Extension>(&samples, "Extension").into_iter().map(|nested| nested.0))
         .chain(access.map(|change| Command::ChangeAccess(Box::new(change))))
         .chain(of::<ChangeLifecycle>(&samples, "ChangeLifecycle").into_iter().map(Into::into))
         .collect()

@@ -23,11 +23,11 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     samples.add("keeping", &policy);
     let trim = TrimPastVersions::new(fence, (org("acme"), app("alpha")), vec![doc("a")]);
     samples.add("full", &trim);
-    extensions.push(Extension::TrimPastVersions(trim));
-    samples.add_variants(&extensions);
+    extensions.push(Command::TrimPastVersions(trim));
+    samples.add_nested(&extensions);
 }
 
-fn presence(samples: &mut Samples, fence: Fence) -> Vec<Extension> {
+fn presence(samples: &mut Samples, fence: Fence) -> Vec<Command> {
     let device = PublicKey([1; 32]);
     let formation = (org("acme"), app("alpha"));
     samples.add_variants(PresenceState::ALL);
@@ -90,10 +90,10 @@ fn presence(samples: &mut Samples, fence: Fence) -> Vec<Extension> {
     samples.add("full", &transition);
     let report = ReportPresence::new(fence, formation, vec![transition]);
     samples.add("full", &report);
-    vec![Extension::ChangePresence(change), Extension::ReportPresence(report)]
+    vec![Command::ChangePresence(change), Command::ReportPresence(report)]
 }
 
-fn notifiers(samples: &mut Samples, fence: Fence) -> Vec<Extension> {
+fn notifiers(samples: &mut Samples, fence: Fence) -> Vec<Command> {
     let id = (Some(org("acme")), "ops".to_owned());
     samples.add_variants(&[NotifierFormat::Json, NotifierFormat::Slack]);
     let mut settings = NotifierSettings::default();
@@ -137,5 +137,5 @@ fn notifiers(samples: &mut Samples, fence: Fence) -> Vec<Extension> {
     ]);
     let report = ReportNotifier::new(fence, id, 1, NotifierUpdate::Delivered(2));
     samples.add("full", &report);
-    vec![Extension::SetNotifier(set), Extension::ReportNotifier(report)]
+    vec![Command::SetNotifier(set), Command::ReportNotifier(report)]
 }

@@ -64,9 +64,9 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add("full", &directory);
     samples.add("full", &trust);
     samples.add("full", &relearn);
-    samples.add_variants(&[
-        Extension::ChangeDirectory(directory),
-        Extension::ChangeTrust(trust),
-        Extension::Relearn(relearn),
+    samples.add_nested(&[
+        Command::ChangeDirectory(directory),
+        Command::ChangeTrust(trust),
+        Command::Relearn(relearn),
     ]);
 }

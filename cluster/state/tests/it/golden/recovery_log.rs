@@ -98,11 +98,11 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
         ChangeRecovery::AddPredecessor([3; 16]),
     ];
     samples.add_variants(&changes);
-    samples.add_variants(&[Extension::ChangeRecovery(ChangeRecovery::Override)]);
+    samples.add_nested(&[Command::ChangeRecovery(ChangeRecovery::Override)]);
     for change in changes {
         samples.add(
             &format!("ChangeRecovery-{}", super::variant_name(&change)),
-            &Extension::ChangeRecovery(change),
+            &super::Extension(Command::ChangeRecovery(change)),
         );
     }
 
@@ -111,7 +111,7 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     samples.add("full", &uptime);
     let command = RecordUptime { fence, org_id, app_id, uptime };
     samples.add("full", &command);
-    samples.add_variants(&[Extension::RecordUptime(command)]);
+    samples.add_nested(&[Command::RecordUptime(command)]);
 }
 
 /// Adds the fields of cluster version 11.

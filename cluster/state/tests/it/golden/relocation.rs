@@ -27,5 +27,5 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     let confirmation = ConfirmStop::new(fence, org("acme"), 2);
     samples.add("full", &confirmation);
     samples
-        .add_variants(&[Extension::MoveOrganization(step), Extension::ConfirmStop(confirmation)]);
+        .add_nested(&[Command::MoveOrganization(step), Command::ConfirmStop(confirmation)]);
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use minicbor::{Decode, Encode};
+use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
+use peat_gateway_state::Command;
 use peat_gateway_state::codec::{self, DecodeError};
 
 /// Samples by type and label.
@@ -40,4 +41,45 @@ impl Samples {
 /// Returns the name of an enum value's variant.
 pub(super) fn variant_name(value: &impl Debug) -> String {
     format!("{value:?}").chars().take_while(|c| c.is_alphanumeric()).collect()
+}
+
+/// The part of a nested command that follows its first tag, which has a golden file of its own.
+#[derive(PartialEq)]
+pub(super) struct Extension(pub(super) Command);
+
+/// `[200, [`.
+const FIRST_TAG: &[u8] = &[0x82, 0x18, 0xc8, 0x81];
+
+impl Samples {
+    pub(super) fn add_nested(&mut self, commands: &[Command]) {
+        for command in commands {
+            self.add(&variant_name(command), &Extension(command.clone()));
+        }
+    }
+}
+
+impl Debug for Extension {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(formatter)
+    }
+}
+
+impl Encode<()> for Extension {
+    fn encode<W: encode::Write>(
+        &self,
+        encoder: &mut Encoder<W>,
+        _: &mut (),
+    ) -> Result<(), encode::Error<W::Error>> {
+        let bytes = codec::encode(&self.0);
+        let rest = bytes.strip_prefix(FIRST_TAG).expect("the command is nested");
+        encoder.writer_mut().write_all(rest).map_err(encode::Error::write)
+    }
+}
+
+impl<'b> Decode<'b, ()> for Extension {
+    fn decode(decoder: &mut Decoder<'b>, _: &mut ()) -> Result<Self, decode::Error> {
+        let bytes = [FIRST_TAG, &decoder.input()[decoder.position()..]].concat();
+        decoder.skip()?;
+        minicbor::decode(&bytes).map(Self)
+    }
 }

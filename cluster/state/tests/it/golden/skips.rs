@@ -76,10 +76,10 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     samples.add("full", &change);
     samples.add("full", &report);
     samples.add("full", &deletions);
-    samples.add_variants(&[
-        Extension::ChangeCoverage(change),
-        Extension::SendDeletions(deletions),
-        Extension::ReportCoverage(report),
+    samples.add_nested(&[
+        Command::ChangeCoverage(change),
+        Command::SendDeletions(deletions),
+        Command::ReportCoverage(report),
     ]);
 }
 

@@ -29,27 +29,27 @@ pub(super) fn command(
         make::append(fence, org_id, vec![make::batch(app_id, document, events)])
     };
     let request = |action| {
-        Extension::ChangeDocument(ChangeDocument::new(formation.clone(), doc(document), action))
+        Command::ChangeDocument(ChangeDocument::new(formation.clone(), doc(document), action))
     };
-    Command::Extension(match number {
+    (match number {
         0..2 => return delete(DeletionReason::Expired),
-        2 => Extension::SendDeletions(SendDeletions::new(org(org_id), app(app_id))),
+        2 => Command::SendDeletions(SendDeletions::new(org(org_id), app(app_id))),
         3..7 => return delete(DeletionReason::Erased),
         7 => {
             let change =
                 CoverageChange::Backfill { scope: BackfillScope::default(), resends: false };
-            Extension::ChangeCoverage(ChangeCoverage::new(org(org_id), sink_id(sink), change))
+            Command::ChangeCoverage(ChangeCoverage::new(org(org_id), sink_id(sink), change))
         }
         8..10 => request(DocumentAction::Erase),
         10 => request(DocumentAction::Resolve(None)),
-        11 => Extension::ContinueErasure(ContinueErasure::new(fence, org(org_id))),
-        12 => Extension::SetPolicies(SetPolicies::new(formation, None, vec![make::policy("*")])),
-        13 => Extension::SetSinkDecoding(SetSinkDecoding::new(
+        11 => Command::ContinueErasure(ContinueErasure::new(fence, org(org_id))),
+        12 => Command::SetPolicies(SetPolicies::new(formation, None, vec![make::policy("*")])),
+        13 => Command::SetSinkDecoding(SetSinkDecoding::new(
             org(org_id),
             sink_id(sink),
             Decoding::new(true, true),
         )),
-        _ => Extension::SetApplicationKey(SetApplicationKey::new(
+        _ => Command::SetApplicationKey(SetApplicationKey::new(
             formation,
             (number == 14).then(|| make::sealed(1)),
         )),

@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use peat_gateway_backup::BackupControl;
 use peat_gateway_cluster::Changes;
 use peat_gateway_host::problems::{Diagnosis, ProblemRegistry};
-use peat_gateway_state::command::{ChangeRecovery, Extension};
+use peat_gateway_state::command::{ChangeRecovery, Command};
 use peat_gateway_state::query::{is_held, restore_state};
 use peat_gateway_state::{Actor, Envelope};
 use tokio::sync::watch;
@@ -268,7 +268,7 @@ async fn wait_for_leader(store: &Store) {
 
 /// Proposes a change, and waits until this node has applied it.
 async fn propose(store: &Store, actor: Actor, change: ChangeRecovery) -> Result<(), Error> {
-    let envelope = Envelope::new(actor, Extension::ChangeRecovery(change).into());
+    let envelope = Envelope::new(actor, Command::ChangeRecovery(change));
     let index = store.propose_envelope(&envelope).await?.index;
     store.read_since(index).await.map(drop)
 }

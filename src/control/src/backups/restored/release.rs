@@ -3,7 +3,7 @@
 use peat_gateway_api_types::RecoveryLogView;
 use peat_gateway_api_types::query::ReleaseQuery;
 use peat_gateway_host::problems::Diagnosis;
-use peat_gateway_state::command::{ChangeRecovery, Extension, UpdateSettings};
+use peat_gateway_state::command::{ChangeRecovery, UpdateSettings};
 use peat_gateway_state::query::{is_held, restore_state};
 use peat_gateway_state::{Command, VERSION};
 
@@ -91,7 +91,7 @@ impl Restore {
         if is_blocked {
             // The key is for the release, which would otherwise look like a retry of this.
             let call = Call { idempotency: None, ..call.clone() };
-            let command = Extension::ChangeRecovery(ChangeRecovery::Override);
+            let command = Command::ChangeRecovery(ChangeRecovery::Override);
             self.store.propose(&call, command.into()).await?;
         }
         Ok(())

@@ -22,7 +22,7 @@ use peat_gateway_cdc::sinks::{Destination, NodeSettings, OpenContext, Settings, 
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::{chain_name, chain_target};
-use peat_gateway_state::command::{Extension, SetNotifier};
+use peat_gateway_state::command::{Command, SetNotifier};
 use peat_gateway_state::description::AuditName;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::outcome::code;
@@ -183,7 +183,7 @@ impl Notifiers {
             Some((settings, secret)),
         );
         command.is_redirected = stored_url != Some(endpoint.url);
-        let index = self.store.propose(call, Extension::SetNotifier(command).into()).await?.index;
+        let index = self.store.propose(call, Command::SetNotifier(command)).await?.index;
         let snapshot = self.store.read_since(index).await?;
         let mut value = view(existing(&snapshot, owner.as_ref(), &name)?);
         if is_generated && value.revision == index {
@@ -211,7 +211,7 @@ impl Notifiers {
             expected_revision,
             None,
         );
-        Ok(self.store.propose(call, Extension::SetNotifier(command).into()).await?.map(drop))
+        Ok(self.store.propose(call, Command::SetNotifier(command)).await?.map(drop))
     }
 
     /// Sends a test message from this node.

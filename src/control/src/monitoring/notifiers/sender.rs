@@ -9,7 +9,7 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::{Activation, Periodic};
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_leader::LeaderWork;
-use peat_gateway_state::command::{Extension, NotifierUpdate, ReportNotifier};
+use peat_gateway_state::command::{Command, NotifierUpdate, ReportNotifier};
 use peat_gateway_state::query;
 use peat_gateway_state::record::{NotifiedProblem, Notifier};
 use tokio::sync::watch;
@@ -194,7 +194,7 @@ impl Sender {
         let Notifier { org_id, name, revision, .. } = &self.notifier;
         let command =
             ReportNotifier::new(self.work.fence, (org_id.clone(), name.clone()), *revision, update);
-        let index = self.work.propose(Extension::ReportNotifier(command).into()).await?.index;
+        let index = self.work.propose(Command::ReportNotifier(command)).await?.index;
         self.reload(Some(index)).await
     }
 

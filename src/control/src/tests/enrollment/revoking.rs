@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_api_types::PresenceUpdate;
-use peat_gateway_state::command::{Extension, ReportPresence};
+use peat_gateway_state::command::{Command, ReportPresence};
 
 use super::*;
 use crate::devices::monitor::look;
@@ -17,7 +17,7 @@ async fn report(service: &Service, cluster: &Memory) -> usize {
     for (formation, transitions) in reports {
         devices += transitions.len();
         let command = ReportPresence::new(cluster.fence(), formation, transitions);
-        cluster.lead(Extension::ReportPresence(command).into());
+        cluster.lead(Command::ReportPresence(command));
     }
     devices
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_state::command::{Extension, TrimPastVersions};
+use peat_gateway_state::command::{Command, TrimPastVersions};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
 use peat_gateway_state::record::PastVersion;
 use peat_gateway_state::{Reader, Space, keys, query};
@@ -112,7 +112,7 @@ impl KeptVersions {
                     documents,
                 );
                 command.before = Some(cutoff);
-                worker.propose(Extension::TrimPastVersions(command).into()).await?;
+                worker.propose(Command::TrimPastVersions(command)).await?;
                 // A command deletes a bounded number of versions, so the same documents are examined again.
                 after = oldest.first().and_then(|one| one.preceding.clone());
                 previous = oldest;

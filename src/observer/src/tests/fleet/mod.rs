@@ -12,7 +12,7 @@ use bytes::Bytes;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::tombstone::{Direction, Tombstone};
 use peat_gateway_state::command::{
-    AppendChanges, ChangeDocument, ChangePresence, DocumentBatch, Extension, PresenceChange,
+    AppendChanges, ChangeDocument, ChangePresence, DocumentBatch, PresenceChange,
     RowForm, SequencedEvent, SetHistoryRetention, SetPolicies,
 };
 use peat_gateway_state::ids::PublicKey;
@@ -140,7 +140,7 @@ impl Fleet {
         let new = device(unused);
         [old, new].into_iter().for_each(|key| self.journal.add_peer(key));
         let command = ChangePresence::new((org(), app()), Some(new), vec![change(old)]);
-        self.operate(Extension::ChangePresence(command));
+        self.operate(Command::ChangePresence(command));
     }
 
     /// Replaces a device with one that has no documents.
@@ -289,19 +289,19 @@ impl Fleet {
         let mut policy = CollectionPolicy::default();
         policy.collection = "*".into();
         change(&mut policy);
-        self.operate(Extension::SetPolicies(SetPolicies::new((org(), app()), None, vec![policy])));
+        self.operate(Command::SetPolicies(SetPolicies::new((org(), app()), None, vec![policy])));
     }
 
     /// Makes an operator's request about the document.
     pub(super) fn request(&mut self, action: DocumentAction) {
-        self.operate(Extension::ChangeDocument(ChangeDocument::new(
+        self.operate(Command::ChangeDocument(ChangeDocument::new(
             (org(), app()),
             key(KEY),
             action,
         )));
     }
 
-    fn operate(&mut self, command: Extension) {
+    fn operate(&mut self, command: Command) {
         assert_eq!(self.journal.apply(command.into()), Outcome::Done);
         self.observation.read_identities(Moment::now()).unwrap();
         self.observation.read_policies(Moment::now()).unwrap();

@@ -50,28 +50,12 @@ const LEFT_OUT: [(&str, &str); 8] = [
 /// Returns the name of a command's variant.
 pub(super) fn name(command: &Command) -> String {
     let text = format!("{command:?}");
-    text.split('(').find(|name| *name != "Extension").unwrap().to_owned()
-}
-
-/// Returns the variants of an enum. `Extension` isn't exhaustive outside its crate, so no match could.
-fn variants(source: &'static str, name: &str) -> impl Iterator<Item = &'static str> + use<> {
-    let body =
-        source.split_once(&format!("pub enum {name} {{")).unwrap().1.split_once("\n}").unwrap().0;
-    let lines = body.lines().map(str::trim).filter(|line| line.starts_with(char::is_uppercase));
-    lines
-        .filter_map(|line| line.split(|one: char| !one.is_alphanumeric()).next())
-        .filter(|name| *name != "Extension")
+    text.split('(').next().unwrap().to_owned()
 }
 
 #[test]
 fn every_command_is_drawn_or_has_a_reason_not_to_be() {
-    let commands =
-        variants(include_str!("../../../../../cluster/state/src/command/mod.rs"), "Command");
-    let extensions = variants(
-        include_str!("../../../../../cluster/state/src/command/extension.rs"),
-        "Extension",
-    );
-    let declared = BTreeSet::from_iter(commands.chain(extensions));
+    let declared = BTreeSet::from_iter(Command::NAMES.iter().copied());
     let known = BTreeSet::from_iter(
         LEFT_OUT.iter().map(|(_, names)| *names).chain([DRAWN]).flat_map(str::split_whitespace),
     );

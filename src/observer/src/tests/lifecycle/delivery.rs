@@ -6,7 +6,7 @@ use peat_gateway_cdc::{
 };
 use peat_gateway_state::Command;
 use peat_gateway_state::command::{
-    CommitCursors, CoverageUpdate, CreateSink, CursorAdvance, Extension, ReportCoverage, UpdateSink,
+    CommitCursors, CoverageUpdate, CreateSink, CursorAdvance, ReportCoverage, UpdateSink,
 };
 use peat_gateway_state::ids::SinkId;
 use peat_gateway_state::query::{self, JournaledEvent};
@@ -200,6 +200,6 @@ impl World {
     fn report_coverage(&self, stored: &Sink, update: CoverageUpdate) {
         let fence = self.site.journal.fence();
         let command = ReportCoverage::new(fence, (org(), sink()), stored.revision, update);
-        self.site.lead(Extension::ReportCoverage(command));
+        self.site.lead(Command::ReportCoverage(command));
     }
 }

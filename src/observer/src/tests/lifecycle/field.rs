@@ -15,7 +15,7 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::announcement::revocation_key;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_state::command::{
-    AppendChanges, DocumentBatch, Extension, RowForm, SequencedEvent,
+    AppendChanges, DocumentBatch, RowForm, SequencedEvent,
 };
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::Tier;
@@ -364,7 +364,7 @@ impl World {
         let Some(observation) = &mut self.site.observation else { return Ok(()) };
         observation.review(Moment::at(now), unix_ms()).unwrap();
         if let Some(command) = observation.take_uptime() {
-            self.site.lead(Extension::RecordUptime(command));
+            self.site.lead(Command::RecordUptime(command));
         }
         self.commit();
         for at in 0..DEVICES {

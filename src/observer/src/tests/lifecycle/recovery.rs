@@ -10,7 +10,7 @@ use peat_gateway_control::backups::recovery_log::RecoveryLog;
 use peat_gateway_control::memory::Memory;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::apply::restore::Backup;
-use peat_gateway_state::command::{ChangeRecovery, ConfirmStop, Extension, MoveStep};
+use peat_gateway_state::command::{ChangeRecovery, ConfirmStop, MoveStep};
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::query::{erased_document, predecessors, restore_state};
 use peat_gateway_state::record::{ErasedDocument, RecoveryFact, RecoveryRecord};
@@ -164,7 +164,7 @@ impl World {
             fact: RecoveryFact::Erasure(key(REHEARSED), erased),
             formation_created_at: None,
         };
-        cluster.lead(Extension::ChangeRecovery(ChangeRecovery::Replay(record.into())).into());
+        cluster.lead(Command::ChangeRecovery(ChangeRecovery::Replay(record.into())));
         log.write().await.unwrap();
         let id = query::settings(&*cluster.view()).unwrap().unwrap().cluster_id;
         self.model.rehearsals.insert(id, is_watched.then(|| self.site.cluster_id()));
@@ -295,7 +295,7 @@ impl World {
             return;
         }
         let index = query::relocation(&*self.site.view(), &org()).unwrap().unwrap().index;
-        self.site.lead(Extension::ConfirmStop(ConfirmStop::new(
+        self.site.lead(Command::ConfirmStop(ConfirmStop::new(
             self.site.journal.fence(),
             org(),
             index,
@@ -327,5 +327,5 @@ fn options(is_forced: bool, replays_ambiguous: bool) -> ReleaseQuery {
 }
 
 fn is_replay(command: &Command) -> bool {
-    matches!(command, Command::Extension(Extension::ChangeRecovery(ChangeRecovery::Replay(_))))
+    matches!(command, Command::ChangeRecovery(ChangeRecovery::Replay(_)))
 }

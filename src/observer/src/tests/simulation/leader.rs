@@ -10,7 +10,7 @@ use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_state::Outcome;
 use peat_gateway_state::command::{
-    AppendChanges, DocumentBatch, Extension, RowForm, SequencedEvent, SetPolicies,
+    AppendChanges, DocumentBatch, Command, RowForm, SequencedEvent, SetPolicies,
 };
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::record::{CollectionPolicy, LinkSettings};
@@ -157,7 +157,7 @@ impl Leader {
         policy.collection = "*".into();
         policy.expire_unheld = true;
         let command = SetPolicies::new((org(), app()), None, vec![policy]);
-        assert_eq!(self.journal.apply(Extension::SetPolicies(command).into()), Outcome::Done);
+        assert_eq!(self.journal.apply(Command::SetPolicies(command)), Outcome::Done);
         self.observation.read_policies(now).unwrap();
     }
 
