@@ -180,7 +180,8 @@ impl Liveness {
             self.idle_since = now;
         }
         self.probed_at.take_if(|_| is_sending || is_listing || frames > 0);
-        let is_suspect = self.suspect_until.is_some_and(|until| now < until);
+        // A probe keeps the timeout with which it was sent.
+        let is_suspect = self.suspect_until > Some(self.probed_at.unwrap_or(now));
         let Probing { interval, timeout } = if is_suspect { SUSPECT } else { WATCHED };
         if let Some(probed_at) = &mut self.probed_at {
             // A slow device or link keeps the probe's stream open. A device that has lost track of the link closes it.

@@ -58,12 +58,14 @@ impl Rhythm {
             self.pushes.insert(document.clone(), first);
             return Timing::Sporadic;
         };
-        let period = last.period.unwrap_or(PERIOD_MIN);
-        // The period may vary, so half of it suffices.
-        let due_at = last.sent_at + (period / 2).max(PERIOD_MIN);
-        if may_have_waited && due_at <= now {
-            last.sent_at = (last.sent_at + period).min(now);
+        if may_have_waited {
             last.arrived_at = now;
+            let period = last.period.unwrap_or(PERIOD_MIN);
+            // The period may vary, so half of it suffices.
+            if now < last.sent_at + (period / 2).max(PERIOD_MIN) {
+                return Timing::Sporadic;
+            }
+            last.sent_at = (last.sent_at + period).min(now);
             return Timing::Delayed;
         }
         let period = Some(now - last.arrived_at).filter(|period| *period >= PERIOD_MIN);
