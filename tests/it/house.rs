@@ -116,7 +116,7 @@ fn dependencies_point_one_way() {
             ("anyhow", &["bench", "jepsen"]),
             ("ratatui", &["dev"]),
             ("redb", &["import"]),
-            ("hyper", &["api"]),
+            ("hyper", &["api", "bench"]),
             ("axum", &["api", "bench", "cli"]),
         ] {
             let is_allowed = users.iter().any(|user| package == format!("peat-gateway-{user}"));

@@ -5,8 +5,7 @@ use std::path::Path;
 use anyhow::anyhow;
 use peat_gateway_harness::leader_url;
 
-use super::http::Connection;
-use super::http2::{Http2, Method, Request};
+use super::http::{self, Connection, Request};
 use super::protocol::{ETCD_STATUS, Protocol, Workload};
 use super::servers::{Servers, wait_until};
 
@@ -48,14 +47,11 @@ impl Cluster {
     pub(super) async fn create(&mut self, path: &str, body: &str) -> anyhow::Result<()> {
         let host = self.hosts[0].clone();
         let created = wait_until(&mut self.servers, "a resource to be created", || async {
-            let mut connection = Connection::open(&host).await.ok()?;
-            match connection.send("POST", path, body).await.ok()? {
+            let response = http::send(&host, Request::json("POST", path, body)).await.ok()?;
+            match response.status {
                 201 | 409 => Some(Ok(())),
                 429 | 503 | 504 => None,
-                status => {
-                    let response = String::from_utf8_lossy(connection.body()).into_owned();
-                    Some(Err(anyhow!("POST {path} returned {status}: {response}")))
-                }
+                status => Some(Err(anyhow!("POST {path} returned {status}: {}", response.text()))),
             }
         });
         created.await?
@@ -87,19 +83,11 @@ impl Cluster {
 
 /// Whether a node is ready: the gateway passes its readiness check, or etcd accepts a write.
 async fn is_ready(host: &str, protocol: Protocol) -> Option<()> {
-    let mut connection = Http2::open(host, false).await.ok()?;
-    let ready = match protocol {
-        Protocol::Gateway => {
-            let path = "/readyz";
-            let request = Request { method: Method::Get, path, grpc: false, body: &[] };
-            connection.exchange(request).await.ok()?
-        }
-        Protocol::Etcd => {
-            let stream = protocol.send(&mut connection, Workload::Write, "register-0", 0).ok()?;
-            connection.response(stream).await.ok()?
-        }
+    let request = match protocol {
+        Protocol::Gateway => Request::get("/readyz"),
+        Protocol::Etcd => protocol.request(Workload::Write, "register-0", 0),
     };
-    ready.is_ok().then_some(())
+    Connection::http2(host).await.ok()?.send(request).await.ok()?.is_ok().then_some(())
 }
 
 /// Finds the leader from the status that the nodes report.
@@ -107,20 +95,18 @@ async fn find_leader(hosts: &[String], protocol: Protocol) -> Option<usize> {
     for (node, host) in hosts.iter().enumerate() {
         match protocol {
             Protocol::Gateway => {
-                let Ok(mut connection) = Connection::open(host).await else { continue };
-                if connection.send("GET", "/cluster", "").await.ok() != Some(200) {
+                let Ok(response) = http::send(host, Request::get("/cluster")).await else {
                     continue;
-                }
-                let cluster = serde_json::from_slice(connection.body()).unwrap_or_default();
+                };
+                let cluster = serde_json::from_slice(&response.body).unwrap_or_default();
                 let Some(leader) = leader_url(&cluster) else { continue };
                 return hosts.iter().position(|host| leader.ends_with(&format!("//{host}")));
             }
             Protocol::Etcd => {
-                let Ok(mut connection) = Http2::open(host, false).await else { continue };
-                let method = Method::Post;
-                let path = ETCD_STATUS;
-                let request = Request { method, path, grpc: true, body: &[] };
-                let Ok(response) = connection.exchange(request).await else { continue };
+                let Ok(mut connection) = Connection::http2(host).await else { continue };
+                let Ok(response) = connection.send(Request::grpc(ETCD_STATUS, &[])).await else {
+                    continue;
+                };
                 if Protocol::etcd_leads(&response.body) == Some(true) {
                     return Some(node);
                 }

@@ -2,13 +2,12 @@
 //! that work belongs to the devices, and here it would compete with the nodes for CPU.
 
 use std::collections::HashMap;
-use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_api_types::statements::{Purpose, statement};
 use peat_gateway_crypto::{ed25519, sha256};
 
-use super::http2::{Http2, Method, Request};
+use super::http::Request;
 use super::issuer::Issuer;
 use super::keys::Keys;
 
@@ -48,23 +47,12 @@ impl Devices {
         Self { bodies, issuer }
     }
 
-    /// Queues a device's enrollment request on the connection, and returns its stream ID.
-    ///
-    /// # Errors
-    /// See [`Http2::send`].
-    pub(super) fn enroll(&self, connection: &mut Http2, node: &str) -> io::Result<u32> {
-        let generated;
-        let body = match self.bodies.get(node) {
-            Some(body) => body,
-            None => {
-                generated = enrollment(node, self.issuer);
-                &generated
-            }
-        };
+    /// Returns a device's enrollment request.
+    pub(super) fn enroll(&self, node: &str) -> Request {
+        let body = self.bodies.get(node).cloned().unwrap_or_else(|| enrollment(node, self.issuer));
         let path =
             format!("/orgs/{ENROLLING_ORGANIZATION}/formations/{ENROLLING_FORMATION}/enroll");
-        let body = body.as_bytes();
-        connection.send(Request { method: Method::Post, path: &path, grpc: false, body })
+        Request::json("POST", path, body)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::cluster::{Cluster, reset_directory};
-use super::http2::Http2;
+use super::http::Connection;
 use super::protocol::{Protocol, Workload};
 use super::servers::{Servers, foreign, free_ports, wait_until};
 
@@ -43,9 +43,13 @@ pub(super) async fn start(
         let host = cluster.hosts[0].clone();
         let protocol = cluster.protocol;
         let written = || async {
-            let mut connection = Http2::open(&host, false).await.ok()?;
-            let stream = protocol.send(&mut connection, Workload::Write, &key, 0).ok()?;
-            connection.response(stream).await.ok()?.is_ok().then_some(())
+            let mut connection = Connection::http2(&host).await.ok()?;
+            connection
+                .send(protocol.request(Workload::Write, &key, 0))
+                .await
+                .ok()?
+                .is_ok()
+                .then_some(())
         };
         wait_until(&mut cluster.servers, "a register to be written", written).await?;
     }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 
 use super::cluster::Cluster;
-use super::http2::Http2;
+use super::http::Connection;
 use super::protocol::{Protocol, Workload};
 
 /// Timeout for one attempt on one node.
@@ -100,7 +100,7 @@ struct Writer {
     protocol: Protocol,
     hosts: Vec<String>,
     node: usize,
-    connection: Option<Http2>,
+    connection: Option<Connection>,
 }
 
 impl Writer {
@@ -126,12 +126,10 @@ impl Writer {
     async fn write(&mut self, number: u64) -> Option<bool> {
         let connection = match &mut self.connection {
             Some(connection) => connection,
-            none => none.insert(Http2::open(&self.hosts[self.node], false).await.ok()?),
+            none => none.insert(Connection::http2(&self.hosts[self.node]).await.ok()?),
         };
-        let workload = Workload::Write;
-        let key = "register-0";
-        let stream = self.protocol.send(connection, workload, key, number).ok()?;
-        Some(connection.response(stream).await.ok()?.is_ok())
+        let request = self.protocol.request(Workload::Write, "register-0", number);
+        Some(connection.send(request).await.ok()?.is_ok())
     }
 }
 

@@ -11,7 +11,6 @@
 //!
 //! A takeover during which the disk stalled is reported and measured again: see [`super::disk`].
 
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -21,7 +20,7 @@ use anyhow::Context;
 
 use super::cluster::Cluster;
 use super::disk::DiskProbe;
-use super::http2::{Http2, Method, Request, Response, StreamOutcome};
+use super::http::{Connection, Request, Response, was_not_processed};
 use super::protocol::{Protocol, Workload};
 
 /// Number of concurrent clients.
@@ -177,15 +176,14 @@ impl Proxy {
 
 /// Polls a node's `/readyz` until the proxy stops.
 async fn watch(proxy: Arc<Proxy>, node: usize) {
-    let mut connection: Option<Http2> = None;
+    let mut connection: Option<Connection> = None;
     while !proxy.stopped() {
         let probe = tokio::time::timeout(READY_TIMEOUT, async {
             let connection = match &mut connection {
                 Some(connection) => connection,
-                none => none.insert(Http2::open(&proxy.hosts[node], false).await?),
+                none => none.insert(Connection::http2(&proxy.hosts[node]).await?),
             };
-            let path = "/readyz";
-            connection.exchange(Request { method: Method::Get, path, grpc: false, body: &[] }).await
+            connection.send(Request::get("/readyz")).await
         });
         let response = probe.await.ok().and_then(Result::ok);
         let ready = response.is_some_and(|response| response.is_ok());
@@ -201,7 +199,7 @@ async fn watch(proxy: Arc<Proxy>, node: usize) {
 struct Client {
     proxy: Arc<Proxy>,
     key: String,
-    connections: Vec<Option<Http2>>,
+    connections: Vec<Option<Connection>>,
     /// When its writes were acknowledged, relative to the start of the measurement.
     acks: Vec<Duration>,
     slowest: Duration,
@@ -227,11 +225,6 @@ impl Client {
                 failure => {
                     // Printing the first few failures is enough.
                     if self.proxy.failed.fetch_add(1, Ordering::Relaxed) < 3 {
-                        let body = |response: Response| {
-                            let text = String::from_utf8_lossy(&response.body).into_owned();
-                            (response.end, text)
-                        };
-                        let failure = failure.map(|done| done.map(body));
                         eprintln!("a request failed during the leader change: {failure:?}");
                     }
                     self.connections.iter_mut().for_each(|connection| *connection = None);
@@ -242,16 +235,13 @@ impl Client {
     }
 
     /// Sends a write to a node that the proxy considers ready.
-    async fn write(&mut self, number: u64) -> io::Result<Response> {
+    async fn write(&mut self, number: u64) -> anyhow::Result<Response> {
         loop {
             let node = self.proxy.node();
             let slot = &mut self.connections[node];
-            if slot.as_mut().is_some_and(|connection| !connection.is_open()) {
-                *slot = None;
-            }
             let connection = match slot {
                 Some(connection) => connection,
-                None => match Http2::open(&self.proxy.hosts[node], false).await {
+                None => match Connection::http2(&self.proxy.hosts[node]).await {
                     Ok(connection) => slot.insert(connection),
                     Err(_) => {
                         // The next readiness probe would also fail, so mark the node not ready immediately.
@@ -261,18 +251,10 @@ impl Client {
                     }
                 },
             };
-            let sent = Protocol::Gateway.send(connection, Workload::Write, &self.key, number);
-            let response = match sent {
-                Ok(stream) => connection.response(stream).await,
-                Err(error) => Err(error),
-            };
-            match response {
-                Ok(Response { end: StreamOutcome::Rejected, .. }) => *slot = None,
-                Ok(response) => return Ok(response),
-                Err(error) => {
-                    *slot = None;
-                    return Err(error);
-                }
+            let request = Protocol::Gateway.request(Workload::Write, &self.key, number);
+            match connection.send(request).await {
+                Err(error) if was_not_processed(&error) => *slot = None,
+                result => return result,
             }
         }
     }

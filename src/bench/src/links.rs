@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::cluster::Cluster;
-use super::http::Connection;
+use super::http::{self, Request};
 use super::{BenchArguments, gateway, pipeline};
 
 /// Interval at which progress is polled.
@@ -432,9 +432,8 @@ fn peat_node(name: &str, formation: &str, credentials: &Credentials) -> NodeConf
 
 /// Returns a resource, or null if it can't be read.
 async fn get(host: &str, path: &str) -> Value {
-    let Ok(mut connection) = Connection::open(host).await else { return Value::Null };
-    let is_found = connection.send("GET", path, "").await.is_ok_and(|status| status == 200);
-    serde_json::from_slice(connection.body()).ok().filter(|_| is_found).unwrap_or_default()
+    let found = http::send(host, Request::get(path)).await.ok().filter(|response| response.is_ok());
+    found.and_then(|response| serde_json::from_slice(&response.body).ok()).unwrap_or_default()
 }
 
 async fn until(what: &str, condition: impl AsyncFn() -> bool) -> anyhow::Result<()> {

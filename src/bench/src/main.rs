@@ -11,7 +11,7 @@
 //! * [`suite`]: the rows and their targets. * [`baselines`]: the baselines.
 //! * [`servers`], [`cluster`], [`gateway`], [`etcd`]: processes. * [`machine`]: their resource usage.
 //! * [`sides`]: the order in which the systems are put under load.
-//! * [`load`] over [`http2`] ([`hpack`]) or [`http`], in [`protocol`]: clients.
+//! * [`load`] over [`http`], in [`protocol`]: clients.
 //! * [`failover`], [`handover`], [`journal`] ([`jetstream`]), [`growth`], [`pipeline`]: other rows.
 //! * [`delivery`], [`enrollment`], [`fleet`], [`links`], [`mesh`], [`payload`], [`query`]: separate suites.
 //! * [`sample`], [`report`], [`table`], [`plots`]: results. * [`pages`]: the documentation.
@@ -32,9 +32,7 @@ mod fleet;
 mod gateway;
 mod growth;
 mod handover;
-mod hpack;
 mod http;
-mod http2;
 mod issuer;
 #[cfg_attr(not(feature = "nats"), path = "no_jetstream.rs")]
 mod jetstream;

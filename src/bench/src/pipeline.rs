@@ -14,7 +14,7 @@ use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig, Pacing};
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
-use super::http::Connection;
+use super::http::{self, Request, Response};
 use super::sample::{Measured, Sample};
 use super::servers::{free_ports, wait_until};
 
@@ -247,9 +247,8 @@ pub(super) async fn credentials(
     let path = format!("{formation}/credentials");
     let (status, response) =
         wait_until(&mut nodes.servers, "a formation's credentials", || async {
-            let mut connection = Connection::open(host).await.ok()?;
-            let status = connection.send("GET", &path, "").await.ok()?;
-            let response: Value = serde_json::from_slice(connection.body()).unwrap_or_default();
+            let Response { status, body } = http::send(host, Request::get(&path)).await.ok()?;
+            let response: Value = serde_json::from_slice(&body).unwrap_or_default();
             (!matches!(status, 429 | 503 | 504)).then_some((status, response))
         })
         .await?;

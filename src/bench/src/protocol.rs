@@ -1,10 +1,8 @@
 //! Client requests: HTTP for the gateway, and gRPC for etcd, whose few required messages are defined here.
 
-use std::io;
-
 use prost::Message as _;
 
-use super::http2::{Http2, Method, Request};
+use super::http::Request;
 
 /// Value size of writes, bytes.
 pub(super) const VALUE_BYTES: usize = 256;
@@ -29,68 +27,34 @@ pub(super) enum Protocol {
     Etcd,
 }
 
-impl Method {
-    /// Returns the method as HTTP/1.1 writes it.
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Method::Get => "GET",
-            Method::Post => "POST",
-            Method::Patch => "PATCH",
-        }
-    }
-}
-
 impl Protocol {
-    /// Queues a request for `key` on the connection, and returns its stream ID.
-    ///
-    /// # Errors
-    /// See [`Http2::send`].
-    pub(super) fn send(
-        self,
-        connection: &mut Http2,
-        workload: Workload,
-        key: &str,
-        number: u64,
-    ) -> io::Result<u32> {
+    /// Returns a client's request for `key`, which is its `number`th.
+    pub(super) fn request(self, workload: Workload, key: &str, number: u64) -> Request {
         match self {
-            Protocol::Gateway => {
-                let (method, path, body) = Self::gateway_request(workload, key, number);
-                let body = body.as_bytes();
-                connection.send(Request { method, path: &path, grpc: false, body })
-            }
-            Protocol::Etcd => {
-                let (path, body) = Self::etcd_request(workload, key, number);
-                connection.send(Request { method: Method::Post, path, grpc: true, body: &body })
-            }
+            Protocol::Gateway => Self::gateway_request(workload, key, number),
+            Protocol::Etcd => Self::etcd_request(workload, key, number),
         }
     }
 
-    /// The gateway's request: method, path, body.
-    pub(super) fn gateway_request(
-        workload: Workload,
-        key: &str,
-        number: u64,
-    ) -> (Method, String, String) {
+    fn gateway_request(workload: Workload, key: &str, number: u64) -> Request {
         match workload {
             Workload::Write => {
                 let body = [r#"{"display_name":""#, &value(number), r#""}"#].concat();
-                (Method::Patch, format!("/orgs/{key}"), body)
+                Request::json("PATCH", format!("/orgs/{key}"), body)
             }
-            Workload::Read => (Method::Get, format!("/orgs/{key}"), String::new()),
-            Workload::StaleRead => {
-                (Method::Get, format!("/orgs/{key}?consistency=stale"), String::new())
-            }
+            Workload::Read => Request::get(format!("/orgs/{key}")),
+            Workload::StaleRead => Request::get(format!("/orgs/{key}?consistency=stale")),
         }
     }
 
-    fn etcd_request(workload: Workload, key: &str, number: u64) -> (&'static str, Vec<u8>) {
+    fn etcd_request(workload: Workload, key: &str, number: u64) -> Request {
         let key = key.as_bytes().to_vec();
         if workload == Workload::Write {
             let value = value(number).into_bytes();
-            return ("/etcdserverpb.KV/Put", Put { key, value }.encode_to_vec());
+            return Request::grpc("/etcdserverpb.KV/Put", &Put { key, value }.encode_to_vec());
         }
         let serializable = workload == Workload::StaleRead;
-        ("/etcdserverpb.KV/Range", Range { key, serializable }.encode_to_vec())
+        Request::grpc("/etcdserverpb.KV/Range", &Range { key, serializable }.encode_to_vec())
     }
 
     /// Reads from etcd's `Maintenance.Status` response whether the responding node is the leader.

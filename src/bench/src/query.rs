@@ -14,7 +14,7 @@ use peat_gateway_cli::tool::write;
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig, Pacing};
 use serde_json::{Value, json};
 
-use super::http::Connection;
+use super::http::{Connection, Request, Response};
 use super::pipeline::{Tail, prepare_organization};
 use super::sample::{median, percentile};
 use super::servers::free_ports;
@@ -189,13 +189,12 @@ async fn latencies(
 
 /// Returns the ms that a query's first page takes, which must have a match.
 async fn first_page(host: &str, parameters: &str) -> anyhow::Result<f64> {
-    let mut connection = Connection::open(host).await?;
+    let mut connection = Connection::http1(host).await?;
     let started = Instant::now();
-    let status = connection
-        .send("GET", &format!("/orgs/acme/formations/field/query?{parameters}"), "")
-        .await?;
+    let request = Request::get(format!("/orgs/acme/formations/field/query?{parameters}"));
+    let Response { status, body } = connection.send(request).await?;
     let elapsed = started.elapsed();
-    let page: Value = serde_json::from_slice(connection.body())?;
+    let page: Value = serde_json::from_slice(&body)?;
     ensure!(
         status == 200 && page["documents"][0].is_object(),
         "{parameters} returned {status}: {page}"

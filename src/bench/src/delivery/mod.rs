@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::BenchArguments;
-use super::http::Connection;
+use super::http::{self, Request};
 use super::journal::Journal;
 use super::sample::median;
 use super::servers::wait_until;
@@ -227,9 +227,7 @@ impl Nodes {
 }
 
 async fn request(host: &str, method: &str, path: &str, body: &str) -> anyhow::Result<String> {
-    let mut connection = Connection::open(host).await?;
-    let status = connection.send(method, path, body).await?;
-    let response = String::from_utf8_lossy(connection.body()).into_owned();
-    ensure!(status < 300, "{method} {path} returned {status}: {response}");
-    Ok(response)
+    let response = http::send(host, Request::json(method, path, body)).await?;
+    ensure!(response.status < 300, "{method} {path} returned {response:?}");
+    Ok(response.text())
 }

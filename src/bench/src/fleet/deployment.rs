@@ -12,7 +12,7 @@ use super::ledger::Arrivals;
 use super::quic::{self, MeshDevices};
 use super::{Shape, load};
 use crate::cluster::Cluster;
-use crate::http::Connection;
+use crate::http::{self, Request, Response};
 use crate::{gateway, machine, pipeline};
 
 /// The quotas of each organization, which no row should reach.
@@ -109,9 +109,7 @@ impl Deployment {
     /// The request fails, or there is no such series.
     pub(super) async fn metric(&mut self, series: &str) -> anyhow::Result<f64> {
         let leader = self.cluster.leader().await?;
-        let mut connection = Connection::open(&self.cluster.hosts[leader]).await?;
-        connection.send("GET", "/metrics", "").await?;
-        let text = String::from_utf8_lossy(connection.body());
+        let text = http::send(&self.cluster.hosts[leader], Request::get("/metrics")).await?.text();
         let value = text.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok());
         value.with_context(|| format!("the leader has no metric {series}"))
     }
@@ -138,10 +136,9 @@ impl Deployment {
         body: &Value,
     ) -> anyhow::Result<()> {
         let leader = self.cluster.leader().await?;
-        let mut connection = Connection::open(&self.cluster.hosts[leader]).await?;
-        let status = connection.send(method, path, &body.to_string()).await?;
-        let response = String::from_utf8_lossy(connection.body());
-        ensure!(status == 200, "{method} {path} returned {status}: {response}");
+        let request = Request::json(method, path, body.to_string());
+        let response = http::send(&self.cluster.hosts[leader], request).await?;
+        ensure!(response.status == 200, "{method} {path} returned {response:?}");
         Ok(())
     }
 
@@ -151,13 +148,13 @@ impl Deployment {
     /// The request fails.
     pub(super) async fn read(&mut self, path: &str) -> anyhow::Result<Option<Value>> {
         let leader = self.cluster.leader().await?;
-        let mut connection = Connection::open(&self.cluster.hosts[leader]).await?;
-        let status = connection.send("GET", path, "").await?;
+        let Response { status, body } =
+            http::send(&self.cluster.hosts[leader], Request::get(path)).await?;
         if status == 404 {
             return Ok(None);
         }
         ensure!(status == 200, "GET {path} returned {status}");
-        Ok(Some(serde_json::from_slice(connection.body())?))
+        Ok(Some(serde_json::from_slice(&body)?))
     }
 }
 
