@@ -1,7 +1,7 @@
 //! Reads certificates and keys from PEM files for the peer listener, the gateway's HTTP API and its clients.
 //!
 //! ```text
-//!   file ──► text ──► sections: from each BEGIN to its END, anywhere on a line ──► decoded base64
+//!   file ──► text ──► each marker and each body on a line of its own ──► rustls
 //! ```
 //!
 //! Files pass through variables, charts and editors, which join lines, indent them, or turn line breaks into
@@ -16,20 +16,16 @@ use std::time::{Duration, SystemTime};
 use std::{fmt, io};
 
 use peat_gateway_crypto::tls;
-use rustls::pki_types::pem::{PemObject, SectionKind};
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-use crate::saved_text::{decode, is_invisible};
+use crate::saved_text::is_invisible;
 
 /// Maximum size of a certificate file in bytes. Larger files are rejected. A CA bundle is a few KiB.
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// The text before the name in a section's first line.
-const BEGIN: &str = "-----BEGIN ";
-/// The text before the name in a section's last line.
-const END: &str = "-----END ";
-/// The text after a section's name.
+/// What surrounds a marker, such as `BEGIN CERTIFICATE`.
 const DASHES: &str = "-----";
 /// Section names that may appear in errors. Any other name might be part of a corrupt key.
 const KNOWN_SECTIONS: &[&str] = &[
@@ -110,11 +106,9 @@ pub enum OtherContent {
 }
 
 impl OtherContent {
-    fn new(sections: &[Section<'_>], file: &[u8]) -> Self {
-        let known = |section: &Section<'_>| {
-            KNOWN_SECTIONS.iter().find(|name| **name == section.name).copied()
-        };
-        let names: Vec<_> = sections.iter().filter_map(known).collect();
+    fn new(text: &str, file: &[u8]) -> Self {
+        let is_present = |name: &&str| text.contains(&format!("BEGIN {name}{DASHES}"));
+        let names = Vec::from_iter(KNOWN_SECTIONS.iter().copied().filter(is_present));
         if !names.is_empty() {
             Self::Sections(names)
         } else if file.starts_with(&[0x30, 0x82]) {
@@ -156,19 +150,13 @@ pub fn read_file(path: &Path) -> Result<Vec<u8>, FileError> {
 /// # Errors
 /// The file contains no certificate, or a section is corrupt.
 pub fn parse_certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, ParseError> {
-    let text = text(pem);
-    let sections = sections(&text)?;
-    let found: Result<Vec<_>, _> = sections
-        .iter()
-        .filter(|section| ["CERTIFICATE", "X509 CERTIFICATE"].contains(&section.name))
-        .map(|section| section.content().map(|der| CertificateDer::from(der.to_vec())))
-        .collect();
-    match found {
-        Ok(found) if found.is_empty() => {
-            Err(ParseError::NoCertificate(OtherContent::new(&sections, pem)))
-        }
-        found => found,
+    let text = normalize(pem)?;
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
+    let found = found.map_err(|_| ParseError::InvalidBase64)?;
+    if found.is_empty() {
+        return Err(ParseError::NoCertificate(OtherContent::new(&text, pem)));
     }
+    Ok(found)
 }
 
 /// Returns the first private key of a PEM file.
@@ -177,24 +165,15 @@ pub fn parse_certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Pa
 /// The file contains no private key, or the key is corrupt or requires a passphrase. The message reveals
 /// nothing about the key.
 pub fn parse_private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, ParseError> {
-    let text = text(pem);
-    let sections = sections(&text)?;
-    let missing = || ParseError::NoPrivateKey(OtherContent::new(&sections, pem));
-    for section in &sections {
-        let kind = match section.name {
-            "PRIVATE KEY" => SectionKind::PrivateKey,
-            "RSA PRIVATE KEY" => SectionKind::RsaPrivateKey,
-            "EC PRIVATE KEY" => SectionKind::EcPrivateKey,
-            "ENCRYPTED PRIVATE KEY" => return Err(ParseError::EncryptedKey),
-            _ => continue,
-        };
-        if section.body.contains("Proc-Type") {
-            return Err(ParseError::EncryptedKey);
+    let text = normalize(pem)?;
+    match PrivateKeyDer::pem_slice_iter(text.as_bytes()).next() {
+        Some(Ok(key)) => Ok(key),
+        _ if text.contains("BEGIN ENCRYPTED") || text.contains("Proc-Type") => {
+            Err(ParseError::EncryptedKey)
         }
-        let key = PrivateKeyDer::from_pem(kind, section.content()?.to_vec());
-        return key.ok_or_else(missing);
+        Some(Err(_)) => Err(ParseError::InvalidBase64),
+        None => Err(ParseError::NoPrivateKey(OtherContent::new(&text, pem))),
     }
-    Err(missing())
 }
 
 /// Returns the chain with the certificate that matches `key` first, as TLS requires. Some CAs write the
@@ -216,48 +195,24 @@ pub fn leaf_first(
     chain
 }
 
-/// A section as it appears in the file.
-struct Section<'t> {
-    name: &'t str,
-    body: &'t str,
-}
-
-impl Section<'_> {
-    /// Decodes the section's base64 body.
-    fn content(&self) -> Result<Zeroizing<Vec<u8>>, ParseError> {
-        // Every section is labeled as a private key, because the parser decodes keys in constant
-        // time.
-        let mut normalized = Zeroizing::new(format!("{BEGIN}PRIVATE KEY{DASHES}\n"));
-        normalized.extend(self.body.chars().filter(|c| !is_invisible(*c) && !"\"'\\".contains(*c)));
-        normalized.push_str(&format!("\n{END}PRIVATE KEY{DASHES}\n"));
-        match <(SectionKind, Vec<u8>)>::from_pem_slice(normalized.as_bytes()) {
-            Ok((_, content)) if !content.is_empty() => Ok(Zeroizing::new(content)),
-            _ => Err(ParseError::InvalidBase64),
-        }
-    }
-}
-
-/// Returns the file as text, with a real line break for each one that was written as `\n`.
-fn text(pem: &[u8]) -> Zeroizing<String> {
+/// Returns a file's sections as rustls expects them: without indentation, quotes or the text between them.
+fn normalize(pem: &[u8]) -> Result<Zeroizing<String>, ParseError> {
     // The text between sections can be anything, in any encoding.
-    let text = decode(pem).unwrap_or_else(|_| String::from_utf8_lossy(pem).into_owned());
-    let text = Zeroizing::new(text);
-    Zeroizing::new(text.replace("\\r", "\n").replace("\\n", "\n"))
-}
-
-fn sections(text: &str) -> Result<Vec<Section<'_>>, ParseError> {
-    let mut found = Vec::new();
-    let mut rest = text;
-    while let Some((_, begun)) = rest.split_once(BEGIN) {
-        let (name, begun) = begun.split_once(DASHES).ok_or(ParseError::Truncated)?;
-        let (body, ended) = begun.split_once(END).ok_or(ParseError::Truncated)?;
-        if name.contains('\n') || body.contains(BEGIN) {
-            return Err(ParseError::Truncated);
+    let text = Zeroizing::new(encoding_rs::UTF_8.decode(pem).0.into_owned());
+    let text = Zeroizing::new(text.replace("\\r", "\n").replace("\\n", "\n"));
+    let mut sections = Zeroizing::new(String::new());
+    for section in text.split("-----BEGIN ").skip(1) {
+        let (section, _) = section.split_once("-----END ").ok_or(ParseError::Truncated)?;
+        let (name, body) = section.split_once(DASHES).ok_or(ParseError::Truncated)?;
+        let name = name.replace("X509 CERTIFICATE", "CERTIFICATE");
+        sections.push_str(&format!("-----BEGIN {name}-----\n"));
+        sections.extend(body.chars().filter(|c| !is_invisible(*c) && !"\"'\\".contains(*c)));
+        if sections.ends_with('\n') {
+            return Err(ParseError::InvalidBase64);
         }
-        found.push(Section { name, body });
-        rest = ended;
+        sections.push_str(&format!("\n-----END {name}-----\n"));
     }
-    Ok(found)
+    Ok(sections)
 }
 
 /// Returns a certificate's validity period.

@@ -2,22 +2,18 @@
 
 use std::io;
 
+use encoding_rs::UTF_8;
+
 /// Returns a file's text without its byte order mark. Some Windows editors save UTF-16; all others save UTF-8.
 ///
 /// # Errors
 /// The bytes are neither UTF-8 nor UTF-16. The error doesn't include any file content.
 pub fn decode(bytes: &[u8]) -> io::Result<String> {
-    let utf16 = |read: fn([u8; 2]) -> u16, rest: &[u8]| {
-        let units: Vec<u16> = rest.as_chunks::<2>().0.iter().map(|pair| read(*pair)).collect();
-        String::from_utf16(&units).ok()
-    };
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(u16::from_le_bytes, rest),
-        [0xfe, 0xff, rest @ ..] => utf16(u16::from_be_bytes, rest),
-        [0xef, 0xbb, 0xbf, rest @ ..] => str::from_utf8(rest).ok().map(str::to_owned),
-        _ => str::from_utf8(bytes).ok().map(str::to_owned),
-    };
-    text.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not valid UTF-8 text"))
+    let (text, _, has_errors) = UTF_8.decode(bytes);
+    if has_errors {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "not valid UTF-8 text"));
+    }
+    Ok(text.into_owned())
 }
 
 /// Trims whitespace, line endings, byte order marks and other invisible characters from both ends.
