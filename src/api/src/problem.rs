@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use peat_gateway_api_types::{FieldProblem, Problem, RequiredApproval};
-use peat_gateway_control::{Error, Kind, NeededApproval};
+use peat_gateway_control::{Error, Kind};
 use peat_gateway_host::causes::chain;
 
 /// The content type of problem documents.
@@ -69,7 +69,7 @@ pub(super) fn describe(response: Response, request_id: &str) -> Response {
     }
     let status = status(error.kind);
     let pointer = error.pointer.clone();
-    let approval = NeededApproval::of(&error).and_then(|needed| {
+    let approval = error.needed_approval().and_then(|needed| {
         Some(RequiredApproval::new(
             needed.org_id.as_ref()?.to_string(),
             needed.action.clone().into(),

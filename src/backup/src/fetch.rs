@@ -5,7 +5,7 @@ use std::io::{self, BufReader, Read};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-use peat_gateway_config::BucketUrl;
+use peat_gateway_config::{BucketUrl, BucketUrlError};
 use peat_gateway_keys::Keyring;
 use peat_gateway_keys::stream::MAGIC;
 
@@ -34,7 +34,7 @@ impl Encrypted {
     ///
     /// # Errors
     /// `source` looks like a URL, but isn't a valid S3 URL.
-    pub fn find(source: &Path) -> Result<Option<Self>, String> {
+    pub fn find(source: &Path) -> Result<Option<Self>, BucketUrlError> {
         if let Some(url) = BucketUrl::parse(source)? {
             return Ok(Some(Self::Bucket(url)));
         }

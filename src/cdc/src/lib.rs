@@ -95,7 +95,7 @@ pub use encoder::test_event;
 pub use erasures::{DeliveryHistory, Erased, Reach, due_erasures};
 pub use outbox::{Message, Outbox};
 pub use peat_gateway_api_types::SinkState;
-pub use preflight::check_sink;
+pub use preflight::{SinkCheckError, check_sink};
 pub use recent::{RecentError, recent_events};
 pub use retry::retry_delay;
 pub use sinks::file::retention::expire_files;

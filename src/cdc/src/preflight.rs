@@ -3,33 +3,48 @@
 use std::time::Duration;
 
 use peat_gateway_cluster::Handle;
-use peat_gateway_host::causes::chain;
 use peat_gateway_keys::Keyring;
+use peat_gateway_state::ReadError;
 use peat_gateway_state::record::Sink;
 
 use crate::journal::decrypt_credentials;
-use crate::sinks::{NodeSettings, Settings, reachability};
+use crate::sinks::{Invalid, NodeSettings, Settings, reachability};
+
+/// Why this node couldn't deliver to a sink, whatever its destination does.
+#[derive(Debug, thiserror::Error)]
+pub enum SinkCheckError {
+    /// It can't write to the directory, or lacks a feature, a setting or the outbound policy's permission.
+    #[error(transparent)]
+    Invalid(#[from] Invalid),
+    /// It can't read its state.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// It can't decrypt the credentials.
+    #[error(transparent)]
+    Credentials(Box<dyn std::error::Error + Send + Sync>),
+    /// Its key provider doesn't respond.
+    #[error("timed out decrypting the credentials")]
+    Timeout,
+}
 
 /// Returns whether the sink's destination responds to a probe. Takes at most twice the `timeout`.
 ///
 /// # Errors
-/// A failure of this node itself, described for the log: it can't decrypt the credentials, can't write to the directory,
-/// or lacks a feature, a setting or the outbound policy's permission.
+/// This node itself couldn't deliver to the sink.
 pub async fn check_sink(
     handle: &Handle,
     keyring: &Keyring,
     node: &NodeSettings,
     sink: &Sink,
     timeout: Duration,
-) -> Result<bool, String> {
-    let mut settings = Settings::read(&sink.sink_type).map_err(|error| chain(&error))?;
+) -> Result<bool, SinkCheckError> {
+    let mut settings = Settings::read(&sink.sink_type)?;
     if settings.http_server().is_some() {
-        settings.keep_route(&handle.local_view(), sink).map_err(|error| chain(&error))?;
+        settings.keep_route(&handle.local_view(), sink)?;
     }
-    match tokio::time::timeout(timeout, decrypt_credentials(handle, keyring, sink)).await {
-        Ok(Ok(_)) => {}
-        Ok(Err(error)) => return Err(chain(&error)),
-        Err(_) => return Err("timed out decrypting the credentials".to_owned()),
-    }
-    reachability::probe(&sink.org_id, &settings, node, timeout).await.map_err(|error| chain(&error))
+    let decrypted = tokio::time::timeout(timeout, decrypt_credentials(handle, keyring, sink)).await;
+    decrypted
+        .map_err(|_| SinkCheckError::Timeout)?
+        .map_err(|error| SinkCheckError::Credentials(error.into()))?;
+    Ok(reachability::probe(&sink.org_id, &settings, node, timeout).await?)
 }

@@ -69,26 +69,36 @@ pub fn listed(brokers: &str) -> Vec<&str> {
     brokers.split([',', ';', ' ', '\n']).map(trim).filter(|broker| !broker.is_empty()).collect()
 }
 
+/// A text is no address to listen on.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum BindAddressError {
+    #[error("not an address and port like 127.0.0.1:8080 or [::1]:8080")]
+    Malformed,
+    #[error("{}, and not a host name that resolves", Self::Malformed)]
+    Unresolved,
+}
+
 /// Parses an address to listen on. A host name is resolved, and its IPv4 address is preferred.
 ///
 /// # Errors
 /// The text is not `host:port`, or the host has no address.
-pub fn bind_address(text: &str) -> Result<SocketAddr, String> {
-    const EXPECTED: &str = "not an address and port like 127.0.0.1:8080 or [::1]:8080";
+pub fn bind_address(text: &str) -> Result<SocketAddr, BindAddressError> {
     if let Ok(address) = text.parse() {
         return Ok(address);
     }
     // The resolver would also accept a mistyped IP address, such as `10.0.1`.
     let is_name = |host: &str| host.starts_with(char::is_alphabetic) && !host.contains([':', '/']);
-    let (host, port) = text.rsplit_once(':').filter(|(host, _)| is_name(host)).ok_or(EXPECTED)?;
-    let port = port.parse().map_err(|_| EXPECTED)?;
+    let parts = text.rsplit_once(':').filter(|(host, _)| is_name(host));
+    let (host, port) = parts.ok_or(BindAddressError::Malformed)?;
+    let port = port.parse().map_err(|_| BindAddressError::Malformed)?;
     if host.eq_ignore_ascii_case("localhost") {
         return Ok((Ipv4Addr::LOCALHOST, port).into());
     }
     let found = (host, port).to_socket_addrs().ok();
     found
         .and_then(|found| found.min_by_key(SocketAddr::is_ipv6))
-        .ok_or_else(|| format!("{EXPECTED}, and not a host name that resolves"))
+        .ok_or(BindAddressError::Unresolved)
 }
 
 #[cfg(test)]

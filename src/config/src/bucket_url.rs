@@ -23,12 +23,37 @@ pub struct BucketUrl {
     pub kms_key_id: Option<String>,
 }
 
+/// A location isn't a valid S3 URL. The message doesn't repeat it, in case it has a secret.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum BucketUrlError {
+    #[error("the scheme {0}:// isn't supported; use a local path or s3://BUCKET/PREFIX")]
+    Scheme(String),
+    #[error(
+        "the URL must not contain credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+    )]
+    Credentials,
+    #[error(
+        "the URL must be s3://BUCKET/PREFIX, with only letters, digits, '-', '_', '.' and '=' in names"
+    )]
+    Name,
+    #[error("the URL has no bucket; use s3://BUCKET/PREFIX")]
+    NoBucket,
+    #[error(
+        "the URL's query takes only region=REGION, endpoint=https://HOST:PORT, sse=AES256|aws:kms|aws:kms:dsse and \
+         kms_key_id=KEY"
+    )]
+    Query,
+    #[error("kms_key_id requires sse=aws:kms or sse=aws:kms:dsse")]
+    KeyWithoutKms,
+}
+
 impl BucketUrl {
     /// Parses a location. Returns `None` for a local path.
     ///
     /// # Errors
-    /// The location looks like a URL, but isn't a valid S3 URL. The message doesn't repeat it, in case it has a secret.
-    pub fn parse(location: &Path) -> Result<Option<Self>, String> {
+    /// The location looks like a URL, but isn't a valid S3 URL.
+    pub fn parse(location: &Path) -> Result<Option<Self>, BucketUrlError> {
         let text = location.to_string_lossy();
         let is_scheme = |scheme: &str| {
             scheme.starts_with(|first: char| first.is_ascii_alphabetic())
@@ -39,9 +64,7 @@ impl BucketUrl {
             return Ok(None);
         };
         if !scheme.eq_ignore_ascii_case("s3") {
-            return Err(format!(
-                "the scheme {scheme}:// isn't supported; use a local path or s3://BUCKET/PREFIX"
-            ));
+            return Err(BucketUrlError::Scheme(scheme.to_owned()));
         }
         let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
         // A script appends a backup's name to the configured URL, whether or not that has a query.
@@ -52,7 +75,7 @@ impl BucketUrl {
             _ => (query, ""),
         };
         if place.contains('@') {
-            return Err("the URL must not contain credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".into());
+            return Err(BucketUrlError::Credentials);
         }
         let mut segments = place.split('/').chain([name]).filter(|segment| !segment.is_empty());
         let is_plain = |name: &str| {
@@ -60,10 +83,9 @@ impl BucketUrl {
                 && name.chars().all(|one| one.is_ascii_alphanumeric() || "-_.=".contains(one))
         };
         if !place.starts_with('/') || !segments.clone().all(is_plain) {
-            return Err("the URL must be s3://BUCKET/PREFIX, with only letters, digits, '-', '_', '.' and '=' in names".into());
+            return Err(BucketUrlError::Name);
         }
-        let bucket =
-            segments.next().ok_or("the URL has no bucket; use s3://BUCKET/PREFIX")?.to_owned();
+        let bucket = segments.next().ok_or(BucketUrlError::NoBucket)?.to_owned();
         let mut url = Self {
             bucket,
             path: segments.collect::<Vec<_>>().join("/"),
@@ -72,7 +94,7 @@ impl BucketUrl {
             sse: None,
             kms_key_id: None,
         };
-        let query = Url::parse(&format!("s3:?{query}")).map_err(|error| error.to_string())?;
+        let query = Url::parse(&format!("s3:?{query}")).map_err(|_| BucketUrlError::Query)?;
         for (name, value) in query.query_pairs() {
             match &*name.to_ascii_lowercase() {
                 "region" if is_plain(&value) => url.region = Some(value.to_ascii_lowercase()),
@@ -81,17 +103,11 @@ impl BucketUrl {
                 }
                 "sse" if encryption(&value).is_some() => url.sse = encryption(&value),
                 "kms_key_id" if is_key_id(&value) => url.kms_key_id = Some(value.into_owned()),
-                _ => {
-                    return Err(
-                        "the URL's query takes only region=REGION, endpoint=https://HOST:PORT, \
-                                sse=AES256|aws:kms|aws:kms:dsse and kms_key_id=KEY"
-                            .into(),
-                    );
-                }
+                _ => return Err(BucketUrlError::Query),
             }
         }
         if url.kms_key_id.is_some() && url.sse.as_deref() == Some("AES256") {
-            return Err("kms_key_id requires sse=aws:kms or sse=aws:kms:dsse".into());
+            return Err(BucketUrlError::KeyWithoutKms);
         }
         Ok(Some(url))
     }
@@ -121,7 +137,7 @@ impl fmt::Display for BucketUrl {
 mod tests {
     use super::*;
 
-    fn parse(text: &str) -> Result<Option<BucketUrl>, String> {
+    fn parse(text: &str) -> Result<Option<BucketUrl>, BucketUrlError> {
         BucketUrl::parse(Path::new(text))
     }
 
@@ -161,7 +177,7 @@ mod tests {
             "s3://b?endpoint=canary",
             "s3://b?endpoint=https://k:canary@h",
         ] {
-            assert!(!parse(wrong).unwrap_err().contains("canary"), "{wrong}");
+            assert!(!parse(wrong).unwrap_err().to_string().contains("canary"), "{wrong}");
         }
     }
 }

@@ -275,7 +275,7 @@ pub(super) fn backup(
         keys.provider() == "plaintext" || (keys.provider() == "local" && keys.kek.is_none())
     };
     let problem = match backup.dir.as_deref().map_or(Ok(None), BucketUrl::parse) {
-        Err(problem) => problem,
+        Err(error) => error.to_string(),
         Ok(Some(_)) if !cfg!(feature = "s3") => format!("a bucket {}", missing_feature("s3")),
         Ok(Some(_)) if keys.is_some_and(lacks_key) => {
             "backups in a bucket are encrypted, and their key must outlive this node's disk; set PEAT_KEK_FILE, \

@@ -15,12 +15,24 @@ pub struct IngressUrl {
     pub max_bytes: Option<i64>,
 }
 
+/// A parameter of the URL is invalid. The message repeats nothing from the URL, which may contain a password.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum IngressUrlError {
+    #[error("domain must be letters, digits, '_' and '-'")]
+    Domain,
+    #[error("max_bytes must be a number of bytes, at least {STREAM_BYTES_MIN}")]
+    MaxBytes,
+    #[error("the only parameters are domain and max_bytes, after the last server")]
+    UnknownParameter,
+}
+
 impl IngressUrl {
     /// Splits a URL.
     ///
     /// # Errors
-    /// A parameter is unknown or invalid. The message repeats nothing from the URL, which may contain a password.
-    pub fn parse(url: &str) -> Result<Self, String> {
+    /// A parameter is unknown or invalid.
+    pub fn parse(url: &str) -> Result<Self, IngressUrlError> {
         // A password may contain a question mark.
         let split = url.rsplit_once('?').filter(|(_, parameters)| !parameters.contains('@'));
         let (servers, parameters) = split.unwrap_or((url, ""));
@@ -32,22 +44,12 @@ impl IngressUrl {
         for parameter in parameters.split('&').map(str::trim).filter(|one| !one.is_empty()) {
             match parameter.split_once('=') {
                 Some(("domain", name)) if is_name(name) => parsed.domain = Some(name.to_owned()),
-                Some(("domain", _)) => {
-                    return Err("domain must be letters, digits, '_' and '-'".to_owned());
-                }
+                Some(("domain", _)) => return Err(IngressUrlError::Domain),
                 Some(("max_bytes", bytes)) => {
                     let bytes = bytes.parse().ok().filter(|bytes| *bytes >= STREAM_BYTES_MIN);
-                    let why = || {
-                        format!("max_bytes must be a number of bytes, at least {STREAM_BYTES_MIN}")
-                    };
-                    parsed.max_bytes = Some(bytes.ok_or_else(why)?);
+                    parsed.max_bytes = Some(bytes.ok_or(IngressUrlError::MaxBytes)?);
                 }
-                _ => {
-                    return Err(
-                        "the only parameters are domain and max_bytes, after the last server"
-                            .to_owned(),
-                    );
-                }
+                _ => return Err(IngressUrlError::UnknownParameter),
             }
         }
         Ok(parsed)
@@ -69,7 +71,7 @@ mod tests {
             [("domain=a.b", "domain"), ("max_bytes=1GiB", "bytes"), ("token=x", "only")]
         {
             let why = IngressUrl::parse(&format!("nats://a?{parameters}")).unwrap_err();
-            assert!(why.contains(named), "{why}");
+            assert!(why.to_string().contains(named), "{why}");
         }
     }
 }

@@ -38,13 +38,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-pub use bucket_url::BucketUrl;
+pub use bucket_url::{BucketUrl, BucketUrlError};
 pub use check::{TokenError, check_admin_tokens, check_cluster_token};
 pub use components::{
     Backup, Cdc, Cluster, Gateway, Identity, Ingress, Keys, Log, Mesh, SECTIONS, Storage,
 };
 pub use flags::Flags;
-pub use ingress_url::IngressUrl;
+pub use ingress_url::{IngressUrl, IngressUrlError};
 pub use network::Network;
 pub use path::{PathError, argument as path_argument, read as read_path};
 pub use peat_gateway_host::environment::{Environment, Process};

@@ -107,7 +107,7 @@ impl Value for PathBuf {
 impl Value for SocketAddr {
     const KIND: Kind = Kind::Text;
     fn parse(text: &str) -> Result<Self, String> {
-        super::addresses::bind_address(text)
+        super::addresses::bind_address(text).map_err(|error| error.to_string())
     }
     fn redacted(&self) -> Option<String> {
         Some(self.to_string())

@@ -52,7 +52,7 @@ pub use peat_gateway_auth::service::cluster::{
 #[cfg(any(test, feature = "test-support"))]
 pub use peat_gateway_auth::service::memory;
 pub use peat_gateway_auth::service::{
-    Call, Caller, Error, Kind, NeededApproval, Page, Reply, Resource, expiry_time,
+    Call, Caller, Error, Kind, Page, Reply, Resource, expiry_time,
 };
 pub use peat_gateway_auth::{providers, rejections};
 pub use rejections::RejectionCounts;

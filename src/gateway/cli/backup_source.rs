@@ -22,7 +22,8 @@ pub(super) fn resolve(command: &mut Command) -> Result<Option<Decrypted>, Failur
         *source = newest_in(source).map_err(|error| unreadable(source, &error))?;
         eprintln!("chose {}", source.display());
     }
-    let found = Encrypted::find(source).map_err(|problem| Failure::new(Exit::Usage, problem))?;
+    let found =
+        Encrypted::find(source).map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
     let Some(backup) = found else { return Ok(None) };
     let keyring = keyring::configured(&super::load(&Flags::default())?)?.ok_or_else(|| {
         let remedy = "the backup is encrypted; set the old cluster's PEAT_KEK_FILE, PEAT_VAULT_ADDR or PEAT_KMS_KEY_ARN";

@@ -27,6 +27,11 @@ struct Cached {
     loaded_at: Option<Instant>,
 }
 
+/// No source has credentials. Holds the SDK's reason.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct NoAwsCredentials(String);
+
 impl AwsIdentity {
     /// Builds the identity without any request. `own` credentials without an expiry are never replaced.
     pub fn new(region: &str, own: Option<Credentials>) -> Self {
@@ -37,8 +42,8 @@ impl AwsIdentity {
     /// Returns credentials that are valid now.
     ///
     /// # Errors
-    /// The reason why no source has credentials.
-    pub async fn credentials(&self) -> Result<Credentials, String> {
+    /// No source has credentials.
+    pub async fn credentials(&self) -> Result<Credentials, NoAwsCredentials> {
         let mut current = self.current.lock().await;
         let soon = SystemTime::now() + RENEWAL_MARGIN;
         let cached = current.as_ref().map(|cached| &cached.credentials);
@@ -46,9 +51,13 @@ impl AwsIdentity {
             return Ok(valid.clone());
         }
         let config = Box::pin(aws_config(self.region.clone())).await;
-        let provider = config.credentials_provider().ok_or("no provider")?;
-        let loaded =
-            provider.provide_credentials().await.map_err(|error| aws_error_summary(&error))?;
+        let provider = config
+            .credentials_provider()
+            .ok_or_else(|| NoAwsCredentials("no provider".to_owned()))?;
+        let loaded = provider
+            .provide_credentials()
+            .await
+            .map_err(|error| NoAwsCredentials(aws_error_summary(&error)))?;
         *current = Some(Cached { credentials: loaded.clone(), loaded_at: Some(Instant::now()) });
         Ok(loaded)
     }

@@ -56,7 +56,7 @@ use peat_gateway_state::Space;
 use thiserror::Error;
 
 #[cfg(feature = "aws-kms")]
-pub use aws_identity::AwsIdentity;
+pub use aws_identity::{AwsIdentity, NoAwsCredentials};
 pub use cache::DATA_KEYS_MAX;
 #[cfg(feature = "aws-kms")]
 pub use kms::{KmsKey, aws_config};

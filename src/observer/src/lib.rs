@@ -53,7 +53,7 @@ use node_state::NodeState;
 use organization::Organization;
 use peat_gateway_leader::LeaderWork;
 
-pub use formation::preflight::{check_formation, listen_address};
+pub use formation::preflight::{FormationCheckError, check_formation, listen_address};
 pub use gaps::Gaps;
 pub use link::peer_errors::PeerErrors;
 pub use link::peers::{ConnectedPeer, Peers};

@@ -58,7 +58,7 @@ const KNOWN_ERRORS: &[&str] = &[
 
 /// The node has no credentials to sign a request with.
 #[derive(Debug)]
-pub(crate) struct NoCredentials(pub(crate) String);
+pub(crate) struct NoCredentials(pub(crate) peat_gateway_keys::NoAwsCredentials);
 
 impl fmt::Display for NoCredentials {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {

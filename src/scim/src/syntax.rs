@@ -57,12 +57,36 @@ pub enum Operator {
     Ordered(Ordering, bool),
 }
 
+/// What is wrong with a filter's text. The parts that it repeats are shortened and quoted.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum SyntaxError {
+    #[error("it is longer than {FILTER_BYTES_MAX} bytes")]
+    TooLong,
+    #[error("it is nested more than {DEPTH_MAX} levels deep")]
+    TooDeep,
+    #[error("unexpected {0}")]
+    Unexpected(String),
+    #[error("`not` must be followed by a filter in parentheses")]
+    BareNegation,
+    #[error("expected a name at {0}")]
+    MissingName(String),
+    #[error("{word} is not an operator; follow {path} with {known}, co, sw, ew or pr")]
+    UnknownOperator { word: String, path: String, known: &'static str },
+    #[error("put the value {0} in double quotes")]
+    UnquotedValue(String),
+    #[error("a string is not valid JSON")]
+    InvalidString,
+    #[error("`{0}` is missing")]
+    Missing(char),
+}
+
 impl Expression {
     /// Parses a filter.
     ///
     /// # Errors
     /// What is wrong with the text.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, SyntaxError> {
         parse(text, false)
     }
 
@@ -70,21 +94,21 @@ impl Expression {
     ///
     /// # Errors
     /// What is wrong with the text.
-    pub fn parse_with_symbols(text: &str) -> Result<Self, String> {
+    pub fn parse_with_symbols(text: &str) -> Result<Self, SyntaxError> {
         parse(text, true)
     }
 }
 
 /// Parses a filter. With `has_symbols`, it may also compare with `=`, `!=`, `<`, `<=`, `>` and `>=`, which SCIM lacks.
-fn parse(text: &str, has_symbols: bool) -> Result<Expression, String> {
+fn parse(text: &str, has_symbols: bool) -> Result<Expression, SyntaxError> {
     if text.len() > FILTER_BYTES_MAX {
-        return Err(format!("it is longer than {FILTER_BYTES_MAX} bytes"));
+        return Err(SyntaxError::TooLong);
     }
     let mut parser = Parser { rest: text, has_symbols };
     let filter = parser.any(0)?;
     match parser.rest.trim() {
         "" => Ok(filter),
-        rest => Err(format!("unexpected {}", quoted(rest))),
+        rest => Err(SyntaxError::Unexpected(quoted(rest))),
     }
 }
 
@@ -115,9 +139,9 @@ struct Parser<'t> {
 }
 
 impl<'t> Parser<'t> {
-    fn any(&mut self, depth: usize) -> Result<Expression, String> {
+    fn any(&mut self, depth: usize) -> Result<Expression, SyntaxError> {
         if depth > DEPTH_MAX {
-            return Err(format!("it is nested more than {DEPTH_MAX} levels deep"));
+            return Err(SyntaxError::TooDeep);
         }
         let mut alternatives = Vec::new();
         loop {
@@ -135,7 +159,7 @@ impl<'t> Parser<'t> {
         }
     }
 
-    fn term(&mut self, depth: usize) -> Result<Expression, String> {
+    fn term(&mut self, depth: usize) -> Result<Expression, SyntaxError> {
         let is_negated = self.keyword("not");
         if self.symbol('(') {
             let inner = self.any(depth + 1)?;
@@ -143,11 +167,11 @@ impl<'t> Parser<'t> {
             return Ok(if is_negated { Expression::Not(inner.into()) } else { inner });
         }
         if is_negated {
-            return Err("`not` must be followed by a filter in parentheses".to_owned());
+            return Err(SyntaxError::BareNegation);
         }
         let path = self.path();
         if path.is_empty() {
-            return Err(format!("expected a name at {}", quoted(self.rest)));
+            return Err(SyntaxError::MissingName(quoted(self.rest)));
         }
         if !self.symbol('[') {
             return self.comparison(path);
@@ -162,7 +186,7 @@ impl<'t> Parser<'t> {
         Ok(Expression::Within(path.to_owned(), inner.into()))
     }
 
-    fn comparison(&mut self, path: &str) -> Result<Expression, String> {
+    fn comparison(&mut self, path: &str) -> Result<Expression, SyntaxError> {
         let word = self.operator();
         let operator = match word.as_str() {
             "pr" => return Ok(Expression::Present(path.to_owned())),
@@ -173,12 +197,13 @@ impl<'t> Parser<'t> {
             "gt" | "ge" => Operator::Ordered(Ordering::Greater, word == "ge"),
             "lt" | "le" => Operator::Ordered(Ordering::Less, word == "le"),
             _ => {
-                return Err(format!(
-                    "{} is not an operator; follow {} with {}, co, sw, ew or pr",
-                    quoted(&word),
-                    quoted(path),
-                    if self.has_symbols { "=, !=, <, <=, >, >=" } else { "eq, ne, lt, le, gt, ge" }
-                ));
+                let known =
+                    if self.has_symbols { "=, !=, <, <=, >, >=" } else { "eq, ne, lt, le, gt, ge" };
+                return Err(SyntaxError::UnknownOperator {
+                    word: quoted(&word),
+                    path: quoted(path),
+                    known,
+                });
             }
         };
         let filter = Expression::Compare(path.to_owned(), operator, self.value()?);
@@ -211,17 +236,17 @@ impl<'t> Parser<'t> {
         }
     }
 
-    fn value(&mut self) -> Result<Value, String> {
+    fn value(&mut self) -> Result<Value, SyntaxError> {
         self.rest = self.rest.trim_start();
         if !self.rest.starts_with('"') {
             let word = self.word();
             return serde_json::from_str(&word.to_ascii_lowercase())
-                .map_err(|_| format!("put the value {} in double quotes", quoted(word)));
+                .map_err(|_| SyntaxError::UnquotedValue(quoted(word)));
         }
         let mut strings = serde_json::Deserializer::from_str(self.rest).into_iter::<Value>();
         let value = strings.next().and_then(Result::ok);
         self.rest = self.rest.get(strings.byte_offset()..).unwrap_or_default();
-        value.ok_or_else(|| "a string is not valid JSON".to_owned())
+        value.ok_or(SyntaxError::InvalidString)
     }
 
     fn word(&mut self) -> &'t str {
@@ -245,7 +270,7 @@ impl<'t> Parser<'t> {
         self.rest.trim_start().strip_prefix(symbol).map(|rest| self.rest = rest).is_some()
     }
 
-    fn close(&mut self, symbol: char) -> Result<(), String> {
-        self.symbol(symbol).then_some(()).ok_or_else(|| format!("`{symbol}` is missing"))
+    fn close(&mut self, symbol: char) -> Result<(), SyntaxError> {
+        self.symbol(symbol).then_some(()).ok_or(SyntaxError::Missing(symbol))
     }
 }

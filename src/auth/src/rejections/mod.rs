@@ -121,7 +121,7 @@ impl RejectionLog {
         error: &Error,
     ) {
         let FailedRequest { source, caller, asked, is_device, formation } = request;
-        let denial = Denial::of(error);
+        let denial = error.denial();
         let is_rejection = match error.kind {
             Kind::Internal | Kind::Unavailable | Kind::NoSpace | Kind::UnknownOutcome => false,
             // A rejection by `apply` already has an audit entry.

@@ -15,6 +15,7 @@ use peat_gateway_state::rejection::{Message, StoredRejection};
 use peat_gateway_state::{Reader, query};
 
 use crate::service::denial::Denial;
+use crate::service::error::AccessFailure;
 use crate::service::{Error, Kind, Operation};
 
 /// A session's use is recorded after this fraction of its idle timeout, so it can expire that much early.
@@ -362,5 +363,5 @@ fn denying(error: Error, operation: Operation, resource: Resource<'_>) -> Error 
         permission: Some(operation.permission()),
         ..Denial::default()
     };
-    Error { source: Some(Box::new(denial)), ..error }
+    error.with_access(AccessFailure::Denied(denial))
 }

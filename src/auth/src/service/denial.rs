@@ -2,14 +2,14 @@
 
 use peat_gateway_state::ids::OrgId;
 
+use crate::service::error::AccessFailure;
 use crate::service::{Error, Kind};
 
 /// Maximum size in bytes of a name or reason in a denial's audit entry.
 const TEXT_BYTES_MAX: usize = 256;
 
-/// The source of an error that denies access. Never sent to the client.
-#[derive(Clone, Debug, Default, thiserror::Error)]
-#[error("access was denied")]
+/// The details of an error that denies access. Never sent to the client.
+#[derive(Clone, Debug, Default)]
 pub struct Denial {
     /// The organization that the request was aimed at, as the client specified it.
     pub org: Option<String>,
@@ -21,13 +21,6 @@ pub struct Denial {
     pub holder: Option<String>,
     /// The organization that owns a rejected credential.
     pub holder_org: Option<OrgId>,
-}
-
-impl Denial {
-    /// Returns the denial that caused an error.
-    pub fn of(error: &Error) -> Option<&Self> {
-        error.source.as_ref()?.downcast_ref()
-    }
 }
 
 impl Error {
@@ -42,7 +35,7 @@ impl Error {
             holder_org: org.cloned(),
             ..Denial::default()
         };
-        Self { source: Some(Box::new(denial)), ..self }
+        self.with_access(AccessFailure::Denied(denial))
     }
 }
 

@@ -11,6 +11,8 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::{ReadError, Rejection, RejectionKind};
 use thiserror::Error;
 
+use super::{Denial, NeededApproval};
+
 /// The class of an error. A single table in the API maps each kind to a status code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
@@ -46,6 +48,15 @@ pub enum Kind {
     Internal,
 }
 
+/// What stood between a caller and an operation.
+#[derive(Debug)]
+pub enum AccessFailure {
+    /// The caller lacks a permission, or has presented a rejected credential.
+    Denied(Denial),
+    /// The two-person rule demands an approval.
+    Unapproved(NeededApproval),
+}
+
 /// A failed operation, as reported to the client.
 #[derive(Debug, Error)]
 #[error("{detail}")]
@@ -62,6 +73,8 @@ pub struct Error {
     pub pointer: Option<String>,
     /// Whether the state machine rejected the command, in which case it is already in the audit log.
     pub audited: bool,
+    /// Why access failed, if it did.
+    pub access: Option<Box<AccessFailure>>,
     /// The underlying error. Logged, but never sent to the client.
     #[source]
     pub source: Option<Box<dyn std::error::Error + Send + Sync>>,
@@ -77,6 +90,7 @@ impl Error {
             detail: detail.into(),
             pointer: None,
             audited: false,
+            access: None,
             source: None,
         }
     }
@@ -101,6 +115,28 @@ impl Error {
         let detail = "internal error; search the gateway's log for this request ID for details";
         let source = Some(cause.into());
         Self { source, ..Self::new(Kind::Internal, "internal", detail) }
+    }
+
+    /// Records why access failed.
+    #[must_use]
+    pub(crate) fn with_access(self, failure: AccessFailure) -> Self {
+        Self { access: Some(Box::new(failure)), ..self }
+    }
+
+    /// Returns what the audit log records about a denial.
+    pub(crate) fn denial(&self) -> Option<&Denial> {
+        match self.access.as_deref()? {
+            AccessFailure::Denied(denial) => Some(denial),
+            AccessFailure::Unapproved(_) => None,
+        }
+    }
+
+    /// Returns the approval whose absence caused the error.
+    pub fn needed_approval(&self) -> Option<&NeededApproval> {
+        match self.access.as_deref()? {
+            AccessFailure::Unapproved(needed) => Some(needed),
+            AccessFailure::Denied(_) => None,
+        }
     }
 
     /// Returns how many seconds a client should wait before retrying, if a retry alone can succeed.

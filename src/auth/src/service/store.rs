@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::service::cluster::{Cluster, PROPOSAL_TIMEOUT, READ_TIMEOUT, Snapshot};
+use crate::service::error::AccessFailure;
 use crate::service::review::{CredentialChanges, authorize_request};
 use crate::service::{Call, Caller, Error, Kind, Reply};
 
@@ -96,7 +97,7 @@ impl Store {
         let origin = call.caller.origin().map(|origin| Origin { guard, ..origin });
         self.propose_from(call, command, origin).await.map_err(|error| match needed {
             Some(needed) if error.code == code::APPROVAL_REQUIRED => {
-                Error { source: Some(Box::new(needed)), ..error }
+                error.with_access(AccessFailure::Unapproved(needed))
             }
             _ => error,
         })

@@ -34,7 +34,7 @@ impl Identity {
 
     /// Returns credentials that are valid now.
     pub(super) async fn credentials(&self) -> Result<Credentials, Failure> {
-        let failed = |cause: String| {
+        let failed = |cause| {
             Failure::down(format!(
                 "could not load the node's AWS credentials: {cause}; give the nodes an IAM role"
             ))

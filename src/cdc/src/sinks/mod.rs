@@ -57,9 +57,9 @@ pub(crate) use destination::{Loss, RESPONSE_TIMEOUT};
 pub use invalid::Invalid;
 pub use kind::{Documents, Kind, Members, NodeSettings, Open, OpenContext, Server};
 #[cfg(feature = "nats")]
-pub use nats::NatsConnection;
+pub use nats::{NatsConnection, NatsError};
 #[cfg(feature = "postgres")]
-pub use postgres::PostgresReader;
+pub use postgres::{PostgresError, PostgresReader};
 pub use settings::Settings;
 pub use webhook::generate_signing_secret;
 

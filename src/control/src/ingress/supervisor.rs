@@ -37,7 +37,8 @@ pub(super) async fn run(ingress: &Ingress, leader: &Leader) -> String {
         let credentials = credentials(&ingress.settings).await.map_err(|error| chain(&error))?;
         let servers = &ingress.url.servers;
         let domain = ingress.url.domain.as_deref();
-        NatsConnection::open(servers, "peat-gateway ingress", domain, credentials).await
+        let opened = NatsConnection::open(servers, "peat-gateway ingress", domain, credentials);
+        opened.await.map_err(|error| chain(&error))
     };
     let connection = match Box::pin(opened).await {
         Ok(connection) => Arc::new(connection),

@@ -26,6 +26,7 @@ pub(super) struct Candidate<'c> {
 
 pub(super) fn parse(text: &str) -> Result<Expression, InvalidQuery> {
     let checked = Expression::parse_with_symbols(text)
+        .map_err(|error| error.to_string())
         .and_then(|mut filter| prepare(&mut filter).map(|()| filter));
     checked.map_err(|why| {
         invalid(

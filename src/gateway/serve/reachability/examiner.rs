@@ -9,6 +9,7 @@ use peat_gateway_cdc::check_sink;
 use peat_gateway_cdc::sinks::NodeSettings;
 use peat_gateway_cluster::Handle;
 use peat_gateway_control::formations::Formations;
+use peat_gateway_host::causes::chain;
 use peat_gateway_keys::Keyring;
 use peat_gateway_observer::{check_formation, listen_address};
 use peat_gateway_state::ids::{AppId, OrgId, SinkId};
@@ -137,7 +138,9 @@ impl Examiner {
                 let org = OrgId::from_trusted(org);
                 let id = SinkId::from_trusted(id);
                 let sink = self.read(move |view| query::sink(view, &org, &id)).await??;
-                check_sink(&self.handle, &self.keyring, &self.sinks, &sink, PROBE_TIMEOUT).await
+                let check =
+                    check_sink(&self.handle, &self.keyring, &self.sinks, &sink, PROBE_TIMEOUT);
+                check.await.map_err(|error| chain(&error))
             }
             Target::Endpoint { .. } => {
                 let formation = find(active, target)?;
@@ -145,7 +148,7 @@ impl Examiner {
                 let check =
                     check_formation(handle, keyring, formations, formation, active, vacated);
                 match timeout(PROBE_TIMEOUT, check).await {
-                    Ok(result) => result.map(|()| true),
+                    Ok(result) => result.map(|()| true).map_err(|error| chain(&error)),
                     Err(_) => Err("timed out decrypting the genesis".to_owned()),
                 }
             }

@@ -209,16 +209,16 @@ mod tests {
         let name = ScopedId { org: None, id: "sso".to_owned() };
         let mut probed = Probed { revision: 1, due: None, failures: 0, result: None };
         let error = || Error::new(Kind::Unavailable, "provider_unavailable", "timed out");
-        let down = || Err(Failure::new(Cause::Unreachable, error()));
+        let down = || Failure::new(Cause::Unreachable, error());
         let is_due_in_time = |probed: &Probed| {
             probed.due.is_some_and(|due| due <= Instant::now() + PLATFORM_INTERVAL)
         };
-        for result in [Ok(()), down(), Ok(()), down()] {
+        for result in [Ok(()), Err(down()), Ok(()), Err(down())] {
             probed.record(&name, result);
             assert!(probed.result == Some(Ok(())) && is_due_in_time(&probed));
         }
         for _ in 0..40 {
-            probed.record(&name, down());
+            probed.record(&name, Err(down()));
             assert!(probed.result == Some(Err(Cause::Unreachable)) && is_due_in_time(&probed));
         }
     }

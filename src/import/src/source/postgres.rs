@@ -1,6 +1,6 @@
 //! Reads the old gateway's Postgres tables in one read-only transaction.
 
-use peat_gateway_cdc::sinks::PostgresReader;
+use peat_gateway_cdc::sinks::{PostgresError, PostgresReader};
 use peat_gateway_cli::progress::ProgressMeter;
 use peat_gateway_cli::{Exit, Failure};
 use peat_gateway_cluster::backup::Progress;
@@ -15,17 +15,31 @@ const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL 
 const OTHER_SESSIONS: &str = "SELECT count(*) FROM pg_stat_activity \
     WHERE datname = current_database() AND pid <> pg_backend_pid() AND usename IS NOT NULL";
 
-/// Reads the database at `url`. `ca` is the PEM bundle that verifies the server.
-pub(super) async fn read(url: &str, ca: Option<String>) -> Result<Store, Failure> {
-    let failure =
-        |exit, why| Failure::new(exit, format!("could not read the old gateway's database: {why}"));
-    let reader = Box::pin(PostgresReader::connect(url, ca))
-        .await
-        .map_err(|why| failure(Exit::Failed, why))?;
-    read_tables(&reader).await.map_err(|why| failure(Exit::Failed, why))
+#[derive(Debug, thiserror::Error)]
+enum ReadError {
+    #[error(transparent)]
+    Postgres(#[from] PostgresError),
+    #[error("it has no table `orgs`; check the database in the URL, and the user's search_path")]
+    NoOrganizations,
+    #[error("a row has the wrong columns")]
+    Columns,
+    #[error("a genesis is not binary data")]
+    Genesis,
+    #[error("`{0}` returned no number")]
+    NoNumber(String),
 }
 
-async fn read_tables(reader: &PostgresReader) -> Result<Store, String> {
+/// Reads the database at `url`. `ca` is the PEM bundle that verifies the server.
+pub(super) async fn read(url: &str, ca: Option<String>) -> Result<Store, Failure> {
+    let failure = |error: ReadError| {
+        Failure::new(Exit::Failed, format!("could not read the old gateway's database: {error}"))
+    };
+    let reader =
+        Box::pin(PostgresReader::connect(url, ca)).await.map_err(|error| failure(error.into()))?;
+    read_tables(&reader).await.map_err(failure)
+}
+
+async fn read_tables(reader: &PostgresReader) -> Result<Store, ReadError> {
     reader.query(BEGIN).await?;
     let mut store =
         Store { other_sessions: number(reader, OTHER_SESSIONS).await?, ..Store::default() };
@@ -37,10 +51,7 @@ async fn read_tables(reader: &PostgresReader) -> Result<Store, String> {
             progress.rows_total += number(reader, &format!("SELECT count(*) FROM {name}")).await?;
             tables.push(table);
         } else if table == Table::Organizations {
-            return Err(
-                "it has no table `orgs`; check the database in the URL, and the user's search_path"
-                    .to_owned(),
-            );
+            return Err(ReadError::NoOrganizations);
         }
     }
     let mut meter = ProgressMeter::new("reading");
@@ -60,11 +71,9 @@ async fn read_tables(reader: &PostgresReader) -> Result<Store, String> {
             progress.rows += rows.len() as u64;
             for row in rows {
                 let [org, id, value] =
-                    <[String; 3]>::try_from(row).map_err(|_| "a row has the wrong columns")?;
+                    <[String; 3]>::try_from(row).map_err(|_| ReadError::Columns)?;
                 let value = match table {
-                    Table::Genesis => {
-                        hex::decode(value).map_err(|_| "a genesis is not binary data")?
-                    }
+                    Table::Genesis => hex::decode(value).map_err(|_| ReadError::Genesis)?,
                     _ => value.into_bytes(),
                 };
                 store.add(table, &org, &id, value);
@@ -91,8 +100,8 @@ fn columns(table: Table) -> (&'static str, &'static str) {
     }
 }
 
-async fn number(reader: &PostgresReader, sql: &str) -> Result<u64, String> {
+async fn number(reader: &PostgresReader, sql: &str) -> Result<u64, ReadError> {
     let rows = reader.query(sql).await?;
     let number = rows.iter().flatten().next().and_then(|text| text.parse().ok());
-    number.ok_or_else(|| format!("`{sql}` returned no number"))
+    number.ok_or_else(|| ReadError::NoNumber(sql.to_owned()))
 }

@@ -5,13 +5,26 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use peat_gateway_cluster::Handle;
 use peat_gateway_control::formations::Formations;
-use peat_gateway_host::causes::chain;
 use peat_gateway_keys::Keyring;
 use peat_gateway_state::record::Formation;
 
 use super::admission::fits;
 use crate::journal::leader::decrypt_genesis;
 use crate::link::shared_port::SharedPortError;
+
+/// Why this node couldn't open a formation.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum FormationCheckError {
+    #[error("the open file limit is too low for this formation")]
+    OpenFileLimit,
+    #[error("{}", SharedPortError::NotConfigured)]
+    NoSharedPort,
+    #[error("could not bind {address}")]
+    Bind { address: SocketAddr, source: std::io::Error },
+    #[error(transparent)]
+    Genesis(Box<dyn std::error::Error + Send + Sync>),
+}
 
 /// Returns the address that a formation must have on this node, with port 0 if any port will do. Returns `None` if the
 /// formation uses the shared port, and this node has none.
@@ -32,8 +45,7 @@ pub fn listen_address(formations: &Formations, formation: &Formation) -> Option<
 /// Checks one of the `active` formations, which this node must not have open. The `vacated` sockets count as free.
 ///
 /// # Errors
-/// A failure of this node itself, described for the log: the open file limit is too low, the port can't be bound, or the
-/// genesis can't be decrypted.
+/// This node couldn't open the formation.
 pub async fn check_formation(
     handle: &Handle,
     keyring: &Keyring,
@@ -41,17 +53,17 @@ pub async fn check_formation(
     formation: &Formation,
     active: &[Formation],
     vacated: &[SocketAddr],
-) -> Result<(), String> {
+) -> Result<(), FormationCheckError> {
     if !fits(formations.mesh_addresses().bind, formation, active) {
-        return Err("the open file limit is too low for this formation".to_owned());
+        return Err(FormationCheckError::OpenFileLimit);
     }
     let address = listen_address(formations, formation);
-    let address = address.ok_or_else(|| SharedPortError::NotConfigured.to_string())?;
+    let address = address.ok_or(FormationCheckError::NoSharedPort)?;
     if !vacated.iter().any(|socket| conflicts(*socket, address)) {
-        check_port(address).map_err(|error| format!("could not bind {address}: {error}"))?;
+        check_port(address).map_err(|source| FormationCheckError::Bind { address, source })?;
     }
     let genesis = decrypt_genesis(handle, keyring, &formation.org_id, &formation.app_id).await;
-    genesis.map(drop).map_err(|error| chain(&error))
+    genesis.map(drop).map_err(|error| FormationCheckError::Genesis(error.into()))
 }
 
 /// Whether two addresses can't both be bound on one host.

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use crate::service::expiry_time;
 use peat_gateway_api_types::{ScimTrust, ScimTrustPatch, UnmatchedPerson};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::{ChangeDirectory, DirectoryChange, };
+use peat_gateway_state::command::{ChangeDirectory, DirectoryChange};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{
     Directory, DirectoryTrust, PERSON_NAME_BYTES_MAX, Provisioning, SUBJECT_PREFIX, is_plain_name,

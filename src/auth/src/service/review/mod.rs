@@ -19,8 +19,7 @@ use crate::service::cluster::{Cluster, READ_TIMEOUT};
 use crate::service::{Caller, Error, Operation, Resource, authorize};
 
 /// An action that needs an approval if its organization has enabled the two-person rule.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("{action} needs an approval")]
+#[derive(Clone, Debug)]
 pub struct NeededApproval {
     /// The organization whose rule applies; `None` for the platform, which has no rule.
     pub org_id: Option<OrgId>,
@@ -28,13 +27,6 @@ pub struct NeededApproval {
     pub action: GuardedAction,
     /// Whether `apply` demands the approval by itself, so that the command's origin must not demand it again.
     pub(crate) is_demanded_by_apply: bool,
-}
-
-impl NeededApproval {
-    /// Returns the approval whose absence caused an error.
-    pub fn of(error: &Error) -> Option<&Self> {
-        error.source.as_ref()?.downcast_ref()
-    }
 }
 
 /// What a command does to credentials. It carries them encrypted, so only its proposer can tell.

@@ -39,4 +39,4 @@ mod tests;
 
 pub(super) use config::check_options;
 #[cfg(feature = "nats")]
-pub use shared::NatsConnection;
+pub use shared::{NatsConnection, NatsError};

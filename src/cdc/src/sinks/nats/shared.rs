@@ -12,17 +12,28 @@ use crate::sinks::{Kind, validate_credentials};
 /// A connection that accepts the same URLs, certificates and credentials as a NATS sink.
 pub struct NatsConnection(Connection);
 
+/// Why a [`NatsConnection`] couldn't be opened. No message contains a credential.
+#[derive(Debug, thiserror::Error)]
+pub enum NatsError {
+    /// The credentials are invalid.
+    #[error(transparent)]
+    Credentials(crate::sinks::Invalid),
+    /// No server accepts the connection.
+    #[error("{0}")]
+    Connection(String),
+}
+
 impl NatsConnection {
     /// Connects to one of the comma-separated servers in `url`, as the client `name`, and to the JetStream of `domain`.
     ///
     /// # Errors
-    /// Returns a human-readable reason that contains no credentials.
+    /// The credentials are invalid, or no server accepts the connection.
     pub async fn open(
         url: &str,
         name: &str,
         domain: Option<&str>,
         credentials: SinkCredentials,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NatsError> {
         tls::install_provider();
         let sink =
             NatsSink { subject_prefix: String::new(), url: url.to_owned(), cloudevents: false };
@@ -30,10 +41,10 @@ impl NatsConnection {
         let mut credentials = Some(credentials);
         target.normalize(&mut credentials);
         let credentials = validate_credentials(credentials.unwrap_or_default(), &target)
-            .map_err(|error| error.to_string())?;
-        let options = connection::options(&credentials).map_err(|error| error.to_string())?;
+            .map_err(NatsError::Credentials)?;
+        let options = connection::options(&credentials).map_err(NatsError::Credentials)?;
         let connection = Connection::connect(&target.sink.url, domain, options.name(name)).await;
-        connection.map(Self).map_err(|failure| failure.reason)
+        connection.map(Self).map_err(|failure| NatsError::Connection(failure.reason))
     }
 
     /// Returns the client for core NATS.

@@ -46,4 +46,4 @@ mod verifier;
 
 pub(crate) use config::{database, lacks_ssl_mode, upgraded};
 #[cfg(feature = "postgres")]
-pub use reader::PostgresReader;
+pub use reader::{PostgresError, PostgresReader};

@@ -12,12 +12,26 @@ use crate::sinks::credentials::{SecretText, SinkCredentials};
 /// operator of this process.
 pub struct PostgresReader(Link);
 
+/// Why a [`PostgresReader`] failed. No message contains the password.
+#[derive(Debug, thiserror::Error)]
+pub enum PostgresError {
+    /// The URL or the CA is invalid.
+    #[error("{0}")]
+    Url(String),
+    /// The server can't be reached, or rejects the user.
+    #[error("{0}")]
+    Connection(String),
+    /// The server has rejected a statement, or the connection was lost.
+    #[error("{0}")]
+    Query(String),
+}
+
 impl PostgresReader {
     /// Connects to `url`. `ca` is the PEM bundle that verifies the server.
     ///
     /// # Errors
-    /// The URL is invalid or the connection failed. The message doesn't contain the password.
-    pub async fn connect(url: &str, ca: Option<String>) -> Result<Self, String> {
+    /// The URL is invalid or the connection failed.
+    pub async fn connect(url: &str, ca: Option<String>) -> Result<Self, PostgresError> {
         let mut sink =
             PostgresSink { url: url.to_owned(), schema: PostgresSink::DEFAULT_SCHEMA.to_owned() };
         if lacks_ssl_mode(&sink) {
@@ -27,17 +41,25 @@ impl PostgresReader {
             Some(SinkCredentials { ca: ca.map(SecretText::new), ..SinkCredentials::default() });
         sink.normalize(&mut credentials);
         let connector = Connector::for_reading(&sink, &credentials.unwrap_or_default());
-        let connector = connector.map_err(|invalid| invalid.why)?;
-        connector.connect().await.map(Self).map_err(|failure| failure.stored_text())
+        let connector = connector.map_err(|invalid| PostgresError::Url(invalid.why))?;
+        connector
+            .connect()
+            .await
+            .map(Self)
+            .map_err(|failure| PostgresError::Connection(failure.stored_text()))
     }
 
     /// Runs statements, and returns their rows as text. NULL becomes the empty string.
     ///
     /// # Errors
     /// The server's message, or why the connection was lost.
-    pub async fn query(&self, sql: &str) -> Result<Vec<Vec<String>>, String> {
-        let messages =
-            self.0.client.simple_query(sql).await.map_err(|error| error_message(&error))?;
+    pub async fn query(&self, sql: &str) -> Result<Vec<Vec<String>>, PostgresError> {
+        let messages = self
+            .0
+            .client
+            .simple_query(sql)
+            .await
+            .map_err(|error| PostgresError::Query(error_message(&error)))?;
         let rows = messages.iter().filter_map(|message| match message {
             SimpleQueryMessage::Row(row) => {
                 Some((0..row.len()).map(|at| row.get(at).unwrap_or_default().to_owned()).collect())
