@@ -11,14 +11,13 @@ use peat_gateway_api_types::AuditCountView;
 use peat_gateway_api_types::audit::entry::{AuditEntryView, action_name, actions};
 use peat_gateway_api_types::audit::export::ExportFormat;
 use peat_gateway_api_types::query::{AuditFormatQuery, AuditLimitQuery, AuditSearchQuery};
-use peat_gateway_control::audit::filter::{Filter as AuditFilter, Searches as AuditSearches};
+use peat_gateway_control::audit::filter::Action;
 use peat_gateway_control::audit::search::{AuditPage, COUNTED_ENTRIES_MAX, Search};
 use peat_gateway_control::{Error, Reply};
 use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::audit::CLUSTER_CHAIN;
 use peat_gateway_state::description::AuditName;
 use peat_gateway_state::ids::AppId;
-use peat_gateway_state::record::AuditAction;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -40,7 +39,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 }
 
 /// Validates the filters. Whitespace around a text is ignored, and an empty text doesn't filter.
-fn parse_search(query: AuditSearchQuery) -> Result<AuditFilter, Error> {
+fn parse_search(query: AuditSearchQuery) -> Result<Search, Error> {
     if query.app_id.as_deref().is_some_and(|app| AppId::parse(app).is_err()) {
         return Err(invalid_parameter("app_id", "is not a valid formation ID"));
     }
@@ -49,15 +48,11 @@ fn parse_search(query: AuditSearchQuery) -> Result<AuditFilter, Error> {
     };
     let lowercase = |text| trimmed(text).as_deref().map(str::to_lowercase);
     let mut actions = Vec::new();
-    let mut names = Vec::new();
     for text in trimmed(query.action).iter().flat_map(|names| names.split(',')) {
         let word = trim(text).to_lowercase().replace([' ', '-'], "_");
-        match AuditName::parse(&word) {
-            Some(name) => names.push(name),
-            None => actions.push(action(&word)?),
-        }
+        actions.push(action(&word)?);
     }
-    let search = Search {
+    Ok(Search {
         app: query.app_id,
         actor: lowercase(query.actor),
         actions,
@@ -69,14 +64,14 @@ fn parse_search(query: AuditSearchQuery) -> Result<AuditFilter, Error> {
         until: query.until,
         after: query.after,
         before: query.before,
-    };
-    Ok(AuditFilter { search, names })
+    })
 }
 
 /// Parses an action. A misspelled one is rejected, because an empty result would suggest it never occurred.
-fn action(word: &str) -> Result<AuditAction, Error> {
+fn action(word: &str) -> Result<Action, Error> {
     let known = actions().map(|(_, action)| action).find(|action| action_name(*action) == word);
-    known.ok_or_else(|| {
+    let named = AuditName::parse(word).map(Action::Named);
+    named.or_else(|| known.map(Action::Stored)).ok_or_else(|| {
         let names = AuditName::ALL.iter().map(|name| name.word().to_owned());
         let all: Vec<String> = action_names().into_iter().chain(names).collect();
         invalid_parameter("action", &format!("must be one of {}", all.join(", ")))
@@ -112,9 +107,7 @@ async fn get_audit(
     let limit = page_limit(limit)?;
     Ok(respond(
         &uri,
-        AuditSearches(&api.service.audit)
-            .search(&request.call, path.org_id.as_deref(), search, limit)
-            .await?,
+        api.service.audit.search(&request.call, path.org_id.as_deref(), search, limit).await?,
     ))
 }
 
@@ -136,9 +129,7 @@ async fn count_audit(
 ) -> HandlerResult<AuditCountView> {
     let org = path.org_id.as_deref();
     let search = parse_search(request.parameters)?;
-    let reply = AuditSearches(&api.service.audit)
-        .count(&request.call, org, search, COUNTED_ENTRIES_MAX)
-        .await?;
+    let reply = api.service.audit.count(&request.call, org, search, COUNTED_ENTRIES_MAX).await?;
     Ok(ApiResponse::of(reply, audit_count_view))
 }
 
@@ -158,12 +149,8 @@ async fn get_refused_devices(
     request: ReadRequest<(AuditSearchQuery, AuditLimitQuery)>,
 ) -> HandlerResult<Vec<AuditEntryView>> {
     let (search, AuditLimitQuery { limit }) = request.parameters;
-    let AuditFilter { mut search, names } = parse_search(search)?;
+    let search = parse_search(search)?;
     let limit = page_limit(limit)?;
-    if !names.is_empty() && search.actions.is_empty() {
-        // No rejection has another name.
-        search.before = Some(0);
-    }
     Ok(respond(
         &uri,
         api.service.audit.search_rejected_devices(&request.call, &org, search, limit).await?,
@@ -189,7 +176,7 @@ async fn export_audit(
     let format = format.unwrap_or(ExportFormat::Jsonl);
     let permit = api.service.capacity.streams.take()?;
     let Reply { value: export, index } =
-        AuditSearches(&api.service.audit).export(&request.call, org, search).await?;
+        api.service.audit.export(&request.call, org, search).await?;
     let banner = api.service.settings.banner().await?.map(|banner| banner.text);
     let preamble = format.preamble(banner.as_deref());
     let progress = (export, banner, permit);

@@ -7,10 +7,26 @@ use peat_gateway_state::description::{
 use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
 use peat_gateway_state::{ReadError, Reader};
 
-use super::Audit;
-
 /// The details that hold a name of an entry's target.
 const NAMING_DETAILS: [&str; 3] = [RESOURCE_NAME_DETAIL, "name", "label"];
+
+/// What an entry says was done.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Action {
+    /// Any operation that is stored under this action.
+    Stored(AuditAction),
+    /// One of several operations that share an action.
+    Named(AuditName),
+}
+
+impl Action {
+    fn matches(self, entry: &AuditEntry) -> bool {
+        match self {
+            Self::Stored(action) => entry.effective_action() == action,
+            Self::Named(name) => entry.true_name() == Some(name),
+        }
+    }
+}
 
 /// A search filter. An entry must match every condition that is set.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -20,7 +36,7 @@ pub struct Search {
     /// A substring of the principal or of a person's `actor_id`, in lowercase.
     pub actor: Option<String>,
     /// Any of these actions; empty for all.
-    pub actions: Vec<AuditAction>,
+    pub actions: Vec<Action>,
     /// A target, including everything nested under it.
     pub target: Option<String>,
     /// A result, or `refused` to match any rejection.
@@ -39,30 +55,10 @@ pub struct Search {
     pub before: Option<u64>,
 }
 
-/// A search that can also select entries by their true names.
-#[derive(Clone, Debug, Default)]
-pub struct Filter {
-    /// The conditions.
-    pub search: Search,
-    /// Further alternatives to [`Search::actions`].
-    pub names: Vec<AuditName>,
-}
-
-/// The searches of an [`Audit`], with a [`Filter`].
-#[derive(Clone, Copy)]
-pub struct Searches<'a>(pub &'a Audit);
-
-impl From<Search> for Filter {
-    fn from(search: Search) -> Self {
-        Self { search, names: Vec::new() }
-    }
-}
-
-impl Filter {
+impl Search {
     pub(super) fn is_only_a_range(&self) -> bool {
-        let Search { from, until, after, before, .. } = self.search;
-        self.names.is_empty()
-            && self.search == Search { from, until, after, before, ..Search::default() }
+        let Self { from, until, after, before, .. } = *self;
+        *self == Self { from, until, after, before, ..Self::default() }
     }
 
     pub(super) fn matches(
@@ -70,12 +66,9 @@ impl Filter {
         reader: &dyn Reader,
         entry: &AuditEntry,
     ) -> Result<bool, ReadError> {
-        let Search { app, actor, actions, target, result, request_id, text, from, until, .. } =
-            &self.search;
+        let Self { app, actor, actions, target, result, request_id, text, from, until, .. } = self;
         let is_rejected = !matches!(entry.result.as_str(), "done" | "decided");
-        let has_action = (actions.is_empty() && self.names.is_empty())
-            || actions.contains(&entry.effective_action())
-            || entry.true_name().is_some_and(|name| self.names.contains(&name));
+        let has_action = actions.is_empty() || actions.iter().any(|action| action.matches(entry));
         let is_candidate = has_action
             && app
                 .as_ref()

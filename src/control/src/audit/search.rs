@@ -9,7 +9,6 @@ use peat_gateway_state::record::{AuditAction, AuditEntry};
 use peat_gateway_state::{ReadError, Reader, query};
 
 pub use super::filter::Search;
-use super::filter::{Filter, Searches};
 use super::{Audit, Chain, authorize_reading, readable_chain};
 use crate::access::{Authenticator, Caller, Operation, Resource};
 use crate::store::Store;
@@ -43,38 +42,6 @@ pub struct AuditCount {
 }
 
 impl Audit {
-    /// Counts the matching entries of a chain, reading only the newest `scanned_max` in the search's range.
-    pub async fn count(
-        &self,
-        call: &Call,
-        org: Option<&str>,
-        search: Search,
-        scanned_max: u64,
-    ) -> Result<Reply<AuditCount>, Error> {
-        Searches(self).count(call, org, search.into(), scanned_max).await
-    }
-
-    /// Returns a chain's matching entries, newest first.
-    pub async fn search(
-        &self,
-        call: &Call,
-        org: Option<&str>,
-        search: Search,
-        limit: usize,
-    ) -> Result<Reply<AuditPage>, Error> {
-        Searches(self).search(call, org, search.into(), limit).await
-    }
-
-    /// Starts an export of the matching entries that are currently in a chain, oldest first.
-    pub async fn export(
-        &self,
-        call: &Call,
-        org: Option<&str>,
-        search: Search,
-    ) -> Result<Reply<Export>, Error> {
-        Searches(self).export(call, org, search.into()).await
-    }
-
     /// Returns the rejected device requests for an organization, newest first. They are read from the cluster's
     /// chain, which has a larger budget for them than the organization's.
     pub async fn search_rejected_devices(
@@ -99,35 +66,32 @@ impl Audit {
             }
             let chain = Chain { org: None, first: 1, head: query::audit_head(reader, None)? };
             let page = AuditPage::begin(reader, chain, &search)?;
-            let filter = Filter::from(search);
             page.fill(reader, true, limit, |entry| {
                 Ok(entry.action == AuditAction::Rejected
                     && DeviceTarget::parse(&entry.target).is_some_and(|target| {
                         target.org == org && app.as_ref().is_none_or(|app| target.app == app)
                     })
-                    && filter.matches(reader, entry)?)
+                    && search.matches(reader, entry)?)
             })
         };
         snapshot.read_long(find).await
     }
-}
 
-impl Searches<'_> {
     /// Counts the matching entries of a chain, reading only the newest `scanned_max` in the search's range.
     pub async fn count(
-        self,
+        &self,
         call: &Call,
         org: Option<&str>,
-        filter: Filter,
+        search: Search,
         scanned_max: u64,
     ) -> Result<Reply<AuditCount>, Error> {
         let (snapshot, chain) =
-            readable_chain(&self.0.store, call, org, filter.search.app.as_deref()).await?;
+            readable_chain(&self.store, call, org, search.app.as_deref()).await?;
         let count = move |reader: &dyn Reader| {
-            let AuditPage { chain, left, .. } = AuditPage::begin(reader, chain, &filter.search)?;
-            let has_times = filter.search.from.or(filter.search.until).is_some();
+            let AuditPage { chain, left, .. } = AuditPage::begin(reader, chain, &search)?;
+            let has_times = search.from.or(search.until).is_some();
             let is_ordered = !has_times || last_imported(reader, chain.as_ref())?.is_none();
-            if left.is_empty() || (is_ordered && filter.is_only_a_range()) {
+            if left.is_empty() || (is_ordered && search.is_only_a_range()) {
                 // A chain's numbers have no gaps.
                 return Ok(AuditCount {
                     matches: left.end.saturating_sub(left.start),
@@ -137,7 +101,7 @@ impl Searches<'_> {
             let start = left.end.saturating_sub(scanned_max).max(left.start);
             let mut matches = 0;
             scan(reader, chain.as_ref(), start..left.end, false, |entry| {
-                matches += u64::from(filter.matches(reader, &entry)?);
+                matches += u64::from(search.matches(reader, &entry)?);
                 Ok(true)
             })?;
             Ok(AuditCount { matches, before: (start > left.start).then_some(start) })
@@ -147,34 +111,33 @@ impl Searches<'_> {
 
     /// Returns a chain's matching entries, newest first.
     pub async fn search(
-        self,
+        &self,
         call: &Call,
         org: Option<&str>,
-        filter: Filter,
+        search: Search,
         limit: usize,
     ) -> Result<Reply<AuditPage>, Error> {
         let (snapshot, chain) =
-            readable_chain(&self.0.store, call, org, filter.search.app.as_deref()).await?;
+            readable_chain(&self.store, call, org, search.app.as_deref()).await?;
         let find = move |reader: &dyn Reader| {
-            AuditPage::begin(reader, chain, &filter.search)?
-                .fill(reader, true, limit, |entry| filter.matches(reader, entry))
+            AuditPage::begin(reader, chain, &search)?
+                .fill(reader, true, limit, |entry| search.matches(reader, entry))
         };
         snapshot.read_long(find).await
     }
 
     /// Starts an export of the matching entries that are currently in a chain, oldest first.
     pub async fn export(
-        self,
+        &self,
         call: &Call,
         org: Option<&str>,
-        filter: Filter,
+        search: Search,
     ) -> Result<Reply<Export>, Error> {
         let (snapshot, chain) =
-            readable_chain(&self.0.store, call, org, filter.search.app.as_deref()).await?;
-        let AuditPage { chain, left, .. } =
-            AuditPage::begin(snapshot.reader(), chain, &filter.search)?;
+            readable_chain(&self.store, call, org, search.app.as_deref()).await?;
+        let AuditPage { chain, left, .. } = AuditPage::begin(snapshot.reader(), chain, &search)?;
         let owner = chain.as_ref();
-        self.0.access_log.record(
+        self.access_log.record(
             call,
             snapshot.reader(),
             owner,
@@ -182,10 +145,10 @@ impl Searches<'_> {
             chain_target(owner),
         )?;
         let value = Export {
-            store: self.0.store.clone(),
-            authenticator: self.0.authenticator.clone(),
+            store: self.store.clone(),
+            authenticator: self.authenticator.clone(),
             caller: call.caller.clone(),
-            filter,
+            search,
             chain,
             left,
         };
@@ -199,7 +162,7 @@ pub struct Export {
     store: Store,
     authenticator: Authenticator,
     caller: Caller,
-    filter: Filter,
+    search: Search,
     chain: Option<OrgId>,
     left: Range<u64>,
 }
@@ -212,16 +175,12 @@ impl Export {
             return Ok(None);
         }
         let caller = self.authenticator.refresh(&self.caller).await?;
-        let filter = self.filter.clone();
-        authorize_reading(
-            &caller,
-            self.chain.as_ref().map(OrgId::as_str),
-            filter.search.app.as_deref(),
-        )?;
+        let search = self.search.clone();
+        authorize_reading(&caller, self.chain.as_ref().map(OrgId::as_str), search.app.as_deref())?;
         let page =
             AuditPage { chain: self.chain.clone(), entries: Vec::new(), left: self.left.clone() };
         let fill = move |reader: &dyn Reader| {
-            page.fill(reader, false, EXPORT_PAGE_ENTRIES, |entry| filter.matches(reader, entry))
+            page.fill(reader, false, EXPORT_PAGE_ENTRIES, |entry| search.matches(reader, entry))
         };
         let page = self.store.read_local().await?.read_long(fill).await?.value;
         self.left = page.left.clone();
