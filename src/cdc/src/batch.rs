@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use peat_gateway_state::query::JournaledEvent;
+use peat_gateway_state::record::EventKind;
 use peat_gateway_state::record::Sink;
 use tokio::sync::oneshot;
 
@@ -36,7 +37,7 @@ impl Source {
         let filter = &self.sink.filter;
         if self.renderer.withholds(stored) {
             false
-        } else if event.is_presence() {
+        } else if event.kind == EventKind::Presence {
             self.renderer.has_presence && filter.has_formation(&event.app_id)
         } else {
             filter.matches(&event.app_id, &event.document, event.kind)

@@ -176,6 +176,6 @@ pub(crate) fn stored_after(event: &JournalEvent) -> &[u8] {
     match (event.kind, &event.images) {
         (EventKind::Snapshot, _) => &event.patches,
         (EventKind::Change, Some(images)) => &images.after,
-        (EventKind::Change, None) | (EventKind::Tombstone, _) => &[],
+        (EventKind::Change, None) | (EventKind::Tombstone | EventKind::Presence, _) => &[],
     }
 }

@@ -61,7 +61,6 @@ impl MissedDeletions {
 fn is_missed(view: &dyn Reader, sink: &Sink, stored: &JournaledEvent) -> Result<bool, ReadError> {
     let event = &stored.event;
     let is_wanted = event.kind == EventKind::Tombstone
-        && !event.is_presence()
         && event.observed_at >= sink.created_at
         && sink.filter.matches(&event.app_id, &event.document, event.kind);
     // A head record under a deleted formation's ID is its successor's.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use peat_gateway_api_types::{RecentEvent, RecentEvents};
 use peat_gateway_state::query::{self, JournaledEvent};
-use peat_gateway_state::record::{Coverage, Cursor, Sink, Skip, SkipReason};
+use peat_gateway_state::record::{Coverage, Cursor, EventKind, Sink, Skip, SkipReason};
 use peat_gateway_state::{ReadError, Reader};
 use serde_json::value::RawValue;
 use thiserror::Error;
@@ -15,8 +15,8 @@ use super::batch::Source;
 use super::coverage;
 use super::decoder::Decoder;
 use super::render::Renderer;
+use super::sinks::Invalid;
 use super::sinks::credentials::SinkCredentials;
-use super::sinks::{Invalid, PRESENCE_KIND};
 
 /// Maximum number of events to return.
 const EVENTS_MAX: usize = 50;
@@ -148,12 +148,12 @@ impl Deliveries<'_> {
         row.sequence = *sequence;
         row.app_id = event.app_id.to_string();
         row.document_id = event.document.to_string();
-        row.kind = if event.is_presence() { PRESENCE_KIND } else { event.kind.word() }.to_owned();
+        row.kind = event.kind.word().to_owned();
         row.timestamp_ms = event.observed_at;
         row.reformatted = (self.coverage.skips.iter())
             .any(|skip| skip.reason == SkipReason::Reformatted && contains(skip, *sequence));
         // Redaction needs the whole document to tell which fields a patch touches.
-        if event.is_presence() || !renderer.lacks_images(event) {
+        if event.kind == EventKind::Presence || !renderer.lacks_images(event) {
             let body = renderer.delivery(stored, false).body;
             if body.len() <= BODY_BYTES_MAX {
                 row.body = serde_json::from_slice::<Box<RawValue>>(&body).ok();

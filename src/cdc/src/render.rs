@@ -79,7 +79,7 @@ impl Renderer {
 
     /// Returns an event with its patches and versions decoded, unwrapped and redacted.
     pub(crate) fn prepare(&self, stored: &JournaledEvent) -> JournaledEvent {
-        if stored.event.is_presence() {
+        if stored.event.kind == EventKind::Presence {
             return stored.clone();
         }
         self.prepared(&self.decoded(stored)).into_owned()
@@ -97,7 +97,7 @@ impl Renderer {
 
     /// Encodes an event for delivery.
     pub(crate) fn delivery(&self, stored: &JournaledEvent, is_dead_letter: bool) -> Delivery {
-        if stored.event.is_presence() {
+        if stored.event.kind == EventKind::Presence {
             return Delivery { is_dead_letter, ..encoder::presence(&self.org, stored) };
         }
         let stored = &*self.decoded(stored);
@@ -175,7 +175,9 @@ impl Renderer {
         if let Some(after) = self.after(&stored.event) {
             event.patches = match event.kind {
                 EventKind::Change => redactor.patches(&event.patches, &after),
-                EventKind::Snapshot | EventKind::Tombstone => redactor.document(&after),
+                EventKind::Snapshot | EventKind::Tombstone | EventKind::Presence => {
+                    redactor.document(&after)
+                }
             };
         }
         if let Some(provenance) = &mut event.provenance {

@@ -383,43 +383,39 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
         Command::ReportIngress(command) => ingress::report(work, command),
         Command::ChangeIngress(command) => ingress::change(work, actor, command),
         Command::ReportJob(command) => jobs::report(work, command),
-            Command::ChangeLinks(command) => links::change(work, &command),
-            Command::ReportLinks(command) => links::report(work, &command),
-            Command::ChangeFormationSettings(command) => {
-                formation_settings::change(work, command)
-            }
-            Command::ChangeSecuritySettings(command) => security_settings::change(work, command),
-            Command::SetPolicies(command) => content::set_policies(work, command),
-            Command::ChangeDocument(command) => content::change_document(work, command),
-            Command::ContinueErasure(command) => erasure::continue_erasure(work, &command),
-            Command::SetApplicationKey(command) => content::set_application_key(work, command),
-            Command::SetSinkDecoding(command) => content::set_decoding(work, &command),
-            Command::SetAuditRetention(command) => audit_retention::set(work, &command),
-            Command::ChangeCoverage(command) => coverage_change::apply(work, actor, command),
-            Command::ReportCoverage(command) => coverage::report(work, command),
-            Command::SendDeletions(command) => {
-                work.parent_organization(&command.org_id)?;
-                deletion_steps::remove_from_sinks(work, &command.org_id, &command.app_id)?;
-                Ok(Outcome::Done)
-            }
-            Command::ChangeDirectory(command) => access::change_directory(work, command),
-            Command::ChangeTrust(command) => {
-                enrollment::change_trust(work, &actor.principal, command)
-            }
-            Command::Relearn(command) => enrollment::relearn(work, &actor.principal, command),
-            Command::ChangePresence(command) => presence::change(work, command),
-            Command::ReportPresence(command) => presence::report(work, command),
-            Command::SetNotifier(command) => notification::set(work, command),
-            Command::ReportNotifier(command) => notification::report(work, command),
-            Command::TrimPastVersions(command) => documents::past::trim(work, &command),
-            Command::MoveOrganization(command) => relocation::step(work, command),
-            Command::ChangeClock(command) => clock::change(work, command),
-            Command::ContinueDeletion(command) => {
-                deletion_steps::continue_deletion(work, &command.org_id)
-            }
-            Command::ChangeRecovery(command) => recovery::change(work, actor, command),
-            Command::RecordUptime(command) => content::record_uptime(work, &command),
-            Command::ConfirmStop(command) => relocation::confirm_stop(work, &command),
-            Command::TrimAudit(command) => audit_retention::trim(work, actor, &command),
+        Command::ChangeLinks(command) => links::change(work, &command),
+        Command::ReportLinks(command) => links::report(work, &command),
+        Command::ChangeFormationSettings(command) => formation_settings::change(work, command),
+        Command::ChangeSecuritySettings(command) => security_settings::change(work, command),
+        Command::SetPolicies(command) => content::set_policies(work, command),
+        Command::ChangeDocument(command) => content::change_document(work, command),
+        Command::ContinueErasure(command) => erasure::continue_erasure(work, &command),
+        Command::SetApplicationKey(command) => content::set_application_key(work, command),
+        Command::SetSinkDecoding(command) => content::set_decoding(work, &command),
+        Command::SetAuditRetention(command) => audit_retention::set(work, &command),
+        Command::ChangeCoverage(command) => coverage_change::apply(work, actor, command),
+        Command::ReportCoverage(command) => coverage::report(work, command),
+        Command::SendDeletions(command) => {
+            work.parent_organization(&command.org_id)?;
+            deletion_steps::remove_from_sinks(work, &command.org_id, &command.app_id)?;
+            Ok(Outcome::Done)
+        }
+        Command::ChangeDirectory(command) => access::change_directory(work, command),
+        Command::ChangeTrust(command) => enrollment::change_trust(work, &actor.principal, command),
+        Command::Relearn(command) => enrollment::relearn(work, &actor.principal, command),
+        Command::ChangePresence(command) => presence::change(work, command),
+        Command::ReportPresence(command) => presence::report(work, command),
+        Command::SetNotifier(command) => notification::set(work, command),
+        Command::ReportNotifier(command) => notification::report(work, command),
+        Command::TrimPastVersions(command) => documents::past::trim(work, &command),
+        Command::MoveOrganization(command) => relocation::step(work, command),
+        Command::ChangeClock(command) => clock::change(work, command),
+        Command::ContinueDeletion(command) => {
+            deletion_steps::continue_deletion(work, &command.org_id)
+        }
+        Command::ChangeRecovery(command) => recovery::change(work, actor, command),
+        Command::RecordUptime(command) => content::record_uptime(work, &command),
+        Command::ConfirmStop(command) => relocation::confirm_stop(work, &command),
+        Command::TrimAudit(command) => audit_retention::trim(work, actor, &command),
     }
 }

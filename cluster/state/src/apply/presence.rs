@@ -4,14 +4,13 @@ use super::work::{ApplyContext, Decided, reject};
 use super::{device_keys, journal};
 use crate::command::{ChangePresence, PEERS_PER_COMMAND_MAX, PresenceChange, ReportPresence};
 use crate::hash::sha256;
-use crate::ids::{AppId, DocumentKey, PublicKey};
+use crate::ids::{AppId, PublicKey};
 use crate::outcome::Outcome;
 use crate::query::device_keys::current_key;
 use crate::query::presence::presence_after_removal;
 use crate::record::device_keys::KeyChange;
-use crate::record::presence::PRESENCE_ACTOR;
 use crate::record::{
-    CONTACT_INTERVAL_MS_MIN, DevicePresence, EventKind, EventRun, Images, POLICY_TEXT_BYTES_MAX,
+    CONTACT_INTERVAL_MS_MIN, DevicePresence, EventRun, Images, POLICY_TEXT_BYTES_MAX,
     PresenceState, RunEvent,
 };
 use crate::rejection::Message;
@@ -118,20 +117,11 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportPresence) -> De
 }
 
 fn run_of(work: &ApplyContext<'_>, app: &AppId, device: &PublicKey, event: String) -> EventRun {
-    EventRun {
-        app_id: app.clone(),
-        // Sinks keep the events of one key in order.
-        document: DocumentKey::from_trusted(format!("_presence:{device}")),
-        kind: EventKind::Snapshot,
-        actor: PRESENCE_ACTOR.to_owned(),
-        observed_at: work.entry.now,
-        document_sequence: 0,
-        events: vec![RunEvent {
-            change_hash: sha256([&work.entry.index.to_be_bytes()[..], event.as_bytes()]),
-            patches: event.into_bytes(),
-            wrapping: None,
-            images: Some(Images::default()),
-        }],
-        provenance: None,
-    }
+    let event = RunEvent {
+        change_hash: sha256([&work.entry.index.to_be_bytes()[..], event.as_bytes()]),
+        patches: event.into_bytes(),
+        wrapping: None,
+        images: Some(Images::default()),
+    };
+    EventRun::presence(app, device, work.entry.now, event)
 }

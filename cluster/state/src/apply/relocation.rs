@@ -3,7 +3,7 @@
 use super::overlay::Overlay;
 use super::version;
 use super::work::{ApplyContext, Decided, echo, reject};
-use crate::command::{ChangeAccess, Command, ConfirmStop, Extension, MoveOrganization, MoveStep};
+use crate::command::{ChangeAccess, Command, ConfirmStop, MoveOrganization, MoveStep};
 use crate::description::{Audit, Effect, Request};
 use crate::ids::OrgId;
 use crate::keys::OwnedRow;

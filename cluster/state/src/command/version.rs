@@ -54,11 +54,14 @@
 //! Never change a command's minimum version afterward: the logs of running clusters depend on it.
 
 use super::{
-    ChangeClock, ChangeDocument, ChangeLinks, ChangePresence, ChangeSecuritySettings, ChangeTrust, CoverageUpdate, NotifierUpdate, ReportCoverage, ReportNotifier, SetPolicies, TrimPastVersions, TrustChange,
-    ChangeAccess, Command, CreateFormation, Entitlement, EventBody, NewEvent, SequencedEvent,
-    SinkUpdate, StartJob, UpdateFormation,
+    ChangeAccess, ChangeClock, ChangeDocument, ChangeLinks, ChangePresence, ChangeSecuritySettings,
+    ChangeTrust, Command, CoverageUpdate, CreateFormation, Entitlement, EventBody, NewEvent,
+    NotifierUpdate, ReportCoverage, ReportNotifier, SequencedEvent, SetPolicies, SinkUpdate,
+    StartJob, TrimPastVersions, TrustChange, UpdateFormation,
 };
-use crate::record::{GuardedAction, Opening, Peer, SinkFilter, SinkKind, SinkStart, keyless_subject};
+use crate::record::{
+    GuardedAction, Opening, Peer, SinkFilter, SinkKind, SinkStart, keyless_subject,
+};
 use crate::version_gates::*;
 
 impl Command {

@@ -6,10 +6,13 @@ use super::Approval::{Never, Reviewed};
 use super::Audit::Named;
 use super::Effect::{DestroysData, EndsAccess, ExposesData, Grows};
 use super::Permission::{Credential, Role};
-use super::{AuditName as Name, AuditedTarget, Change, Description, Operation, Target, change, client, quoted};
+use super::{
+    AuditName as Name, AuditedTarget, Change, Description, Operation, Target, change, client,
+    quoted,
+};
 use crate::command::{
-    ChangeCoverage, ChangeDocument, ChangeLinks, ChangePresence, ChangeTrust, CoverageChange, LinkChange, Relearn, Relearned,
-    RotationStart, SetApplicationKey, SetSinkDecoding, TrustChange,
+    ChangeCoverage, ChangeDocument, ChangeLinks, ChangePresence, ChangeTrust, CoverageChange,
+    LinkChange, Relearn, Relearned, RotationStart, SetApplicationKey, SetSinkDecoding, TrustChange,
 };
 use crate::ids::{AppId, OrgId};
 use crate::record::{AuditAction as Action, DocumentAction};
@@ -20,91 +23,82 @@ pub(super) fn audit<'c>(name: Name, org: &'c OrgId, app: &'c AppId) -> AuditedTa
 }
 
 pub(super) fn change_links(c: &ChangeLinks) -> Description<'_> {
-            let name = match c.change {
-                LinkChange::SetBudget(_) => Name::SetLinkBudget,
-                LinkChange::Check => Name::CheckDevices,
-                LinkChange::Dismiss => Name::DismissOutstandingDocuments,
-            };
-            let audit = audit(name, &c.org_id, &c.app_id);
-            client(Grows, audit, Role(Operation::UpdateFormation), Never)
-        }
+    let name = match c.change {
+        LinkChange::SetBudget(_) => Name::SetLinkBudget,
+        LinkChange::Check => Name::CheckDevices,
+        LinkChange::Dismiss => Name::DismissOutstandingDocuments,
+    };
+    let audit = audit(name, &c.org_id, &c.app_id);
+    client(Grows, audit, Role(Operation::UpdateFormation), Never)
+}
 
 pub(super) fn change_presence(c: &ChangePresence) -> Description<'_> {
-            let name = if c.changes_keys() {
-                Name::ChangeDeviceKeys
-            } else {
-                Name::ChangePresenceSettings
-            };
-            let audit = audit(name, &c.org_id, &c.app_id);
-            client(Grows, audit, Role(Operation::UpdateFormation), Never)
-        }
+    let name = if c.changes_keys() { Name::ChangeDeviceKeys } else { Name::ChangePresenceSettings };
+    let audit = audit(name, &c.org_id, &c.app_id);
+    client(Grows, audit, Role(Operation::UpdateFormation), Never)
+}
 
 pub(super) fn change_document(c: &ChangeDocument) -> Description<'_> {
-            let key = c.document.as_str();
-            let target = Target::in_formation("document", &c.org_id, &c.app_id, key);
-            match &c.action {
-                DocumentAction::Erase => {
-                    let audit = Named(Action::UpdateFormation, Name::EraseDocument).on(target);
-                    let approval =
-                        change(format!("erase the document {} of {}", quoted(key), c.app_id));
-                    client(DestroysData, audit, Role(Operation::ChangeRetention), approval)
-                }
-                // Unless the version is withheld, this does no more than any device's next write could.
-                DocumentAction::Resolve(heads) => {
-                    let audit = Named(Action::UpdateFormation, Name::ResolveDivergence).on(target);
-                    let chosen = heads.as_deref().map(|heads| Change::Resolution(c, heads));
-                    let approval = chosen.map_or(Never, Reviewed);
-                    client(Grows, audit, Role(Operation::UpdateFormation), approval)
-                }
-            }
+    let key = c.document.as_str();
+    let target = Target::in_formation("document", &c.org_id, &c.app_id, key);
+    match &c.action {
+        DocumentAction::Erase => {
+            let audit = Named(Action::UpdateFormation, Name::EraseDocument).on(target);
+            let approval = change(format!("erase the document {} of {}", quoted(key), c.app_id));
+            client(DestroysData, audit, Role(Operation::ChangeRetention), approval)
         }
+        // Unless the version is withheld, this does no more than any device's next write could.
+        DocumentAction::Resolve(heads) => {
+            let audit = Named(Action::UpdateFormation, Name::ResolveDivergence).on(target);
+            let chosen = heads.as_deref().map(|heads| Change::Resolution(c, heads));
+            let approval = chosen.map_or(Never, Reviewed);
+            client(Grows, audit, Role(Operation::UpdateFormation), approval)
+        }
+    }
+}
 
 pub(super) fn set_application_key(c: &SetApplicationKey) -> Description<'_> {
-            let (effect, name) = match c.key {
-                Some(_) => (Grows, Name::SetApplicationKey),
-                None => (EndsAccess, Name::RemoveApplicationKey),
-            };
-            let audit = audit(name, &c.org_id, &c.app_id);
-            client(effect, audit, Role(Operation::ExportCredentials), Never)
-        }
+    let (effect, name) = match c.key {
+        Some(_) => (Grows, Name::SetApplicationKey),
+        None => (EndsAccess, Name::RemoveApplicationKey),
+    };
+    let audit = audit(name, &c.org_id, &c.app_id);
+    client(effect, audit, Role(Operation::ExportCredentials), Never)
+}
 
 pub(super) fn relearn(c: &Relearn) -> Description<'_> {
-            let (effect, audit, node) = match &c.signed {
-                Relearned::Certificate(signed) => (
-                    Grows,
-                    Named(Action::IssueCertificate, Name::RelearnCertificate),
-                    &signed.node_id,
-                ),
-                Relearned::Revocation { node_id, .. } => {
-                    (EndsAccess, Named(Action::RevokeCertificate, Name::RelearnRevocation), node_id)
-                }
-            };
-            client(
-                effect,
-                audit.on(Target::certificate(&c.org_id, &c.app_id, node)),
-                Credential,
-                Never,
-            )
+    let (effect, audit, node) = match &c.signed {
+        Relearned::Certificate(signed) => {
+            (Grows, Named(Action::IssueCertificate, Name::RelearnCertificate), &signed.node_id)
         }
+        Relearned::Revocation { node_id, .. } => {
+            (EndsAccess, Named(Action::RevokeCertificate, Name::RelearnRevocation), node_id)
+        }
+    };
+    client(effect, audit.on(Target::certificate(&c.org_id, &c.app_id, node)), Credential, Never)
+}
 
 pub(super) fn set_sink_decoding(c: &SetSinkDecoding) -> Description<'_> {
-            let operation = if c.decoding.decrypt {
-                Operation::ExportCredentials
-            } else {
-                Operation::UpdateSink
-            };
-            let audit = Named(Action::UpdateSink, Name::SetSinkDecoding).on(Target::sink(&c.org_id, &c.sink_id));
-            client(ExposesData, audit, Role(operation), Reviewed(Change::Decoding(c)))
-        }
+    let operation =
+        if c.decoding.decrypt { Operation::ExportCredentials } else { Operation::UpdateSink };
+    let audit =
+        Named(Action::UpdateSink, Name::SetSinkDecoding).on(Target::sink(&c.org_id, &c.sink_id));
+    client(ExposesData, audit, Role(operation), Reviewed(Change::Decoding(c)))
+}
 
 pub(super) fn change_coverage(c: &ChangeCoverage) -> Description<'_> {
-            let name = match c.change {
-                CoverageChange::Backfill { .. } => Name::BackfillSink,
-                CoverageChange::Dismiss => Name::DismissSinkGaps,
-                CoverageChange::Repair(_) => Name::DecideRepair,
-            };
-            client(Grows, Named(Action::UpdateSink, name).on(Target::sink(&c.org_id, &c.sink_id)), Role(Operation::UpdateSink), Never)
-        }
+    let name = match c.change {
+        CoverageChange::Backfill { .. } => Name::BackfillSink,
+        CoverageChange::Dismiss => Name::DismissSinkGaps,
+        CoverageChange::Repair(_) => Name::DecideRepair,
+    };
+    client(
+        Grows,
+        Named(Action::UpdateSink, name).on(Target::sink(&c.org_id, &c.sink_id)),
+        Role(Operation::UpdateSink),
+        Never,
+    )
+}
 
 pub(super) fn change_trust(
     ChangeTrust { org_id, app_id: app, change: trust }: &ChangeTrust,

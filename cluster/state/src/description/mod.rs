@@ -27,9 +27,9 @@ pub use target::{DEVICE_NAME_DETAIL, RESOURCE_NAME_DETAIL, Target, device_names,
 pub(crate) use name::of_owner;
 
 use crate::command::{
-    ChangeDirectory, ChangeDocument, Command, CreateApiToken, CreateSink, Fence,
-    PutProvider, RotateApiToken, SeekSink, SetAuditRetention, SetForwarding, SetPolicies,
-    SetSinkDecoding, UpdateFormation, UpdateSink,
+    ChangeDirectory, ChangeDocument, Command, CreateApiToken, CreateSink, Fence, PutProvider,
+    RotateApiToken, SeekSink, SetAuditRetention, SetForwarding, SetPolicies, SetSinkDecoding,
+    UpdateFormation, UpdateSink,
 };
 use crate::ids::{Hash32, OrgId, SinkId};
 use crate::operation::Operation;

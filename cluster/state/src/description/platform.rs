@@ -8,74 +8,60 @@ use super::Effect::{Coordinates, EndsAccess, Grows};
 use super::Permission::{Credential, Role};
 use super::{AuditName as Name, Change, Description, Operation, Target, client, of_owner};
 use crate::command::{
-    ChangeClock, ChangeDirectory, ChangeRecovery, DirectoryChange, MoveOrganization, MoveStep, SetNotifier,
+    ChangeClock, ChangeDirectory, ChangeRecovery, DirectoryChange, MoveOrganization, MoveStep,
+    SetNotifier,
 };
 use crate::record::recovery::{RecoveryFact, RecoveryRecord};
 use crate::record::{AuditAction as Action, Revocation};
 use crate::rejection::truncated;
 
 pub(super) fn set_notifier(c: &SetNotifier) -> Description<'_> {
-            let owner = c.org_id.as_ref();
-            let (effect, name) = match c.settings {
-                Some(_) => (Grows, Name::SetNotifier),
-                None => (EndsAccess, Name::DeleteNotifier),
-            };
-            let target = Target::chain(owner).noting(format!("notifier {}", truncated(&c.name)));
-            let operation =
-                owner.map_or(Operation::UpdateSettings, |_| Operation::UpdateOrganization);
-            client(effect, Named(of_owner(owner), name).on(target), Role(operation), Never)
-        }
+    let owner = c.org_id.as_ref();
+    let (effect, name) = match c.settings {
+        Some(_) => (Grows, Name::SetNotifier),
+        None => (EndsAccess, Name::DeleteNotifier),
+    };
+    let target = Target::chain(owner).noting(format!("notifier {}", truncated(&c.name)));
+    let operation = owner.map_or(Operation::UpdateSettings, |_| Operation::UpdateOrganization);
+    client(effect, Named(of_owner(owner), name).on(target), Role(operation), Never)
+}
 
 pub(super) fn change_directory(c: &ChangeDirectory) -> Description<'_> {
-            let target = Target::scoped("idp", &c.provider);
-            match c.change {
-                DirectoryChange::Contact => {
-                    client(Coordinates, Skipped.on(target), Credential, Never)
-                }
-                DirectoryChange::Configure { .. } => {
-                    let audit =
-                        Named(Action::ChangeScim, Name::SetScimTrust).on(target.noting("trust"));
-                    client(
-                        Grows,
-                        audit,
-                        Role(Operation::ChangeProvider),
-                        Reviewed(Change::Directory(c)),
-                    )
-                }
-            }
+    let target = Target::scoped("idp", &c.provider);
+    match c.change {
+        DirectoryChange::Contact => client(Coordinates, Skipped.on(target), Credential, Never),
+        DirectoryChange::Configure { .. } => {
+            let audit = Named(Action::ChangeScim, Name::SetScimTrust).on(target.noting("trust"));
+            client(Grows, audit, Role(Operation::ChangeProvider), Reviewed(Change::Directory(c)))
         }
+    }
+}
 
 pub(super) fn move_organization(c: &MoveOrganization) -> Description<'_> {
-            let (name, approval) = match c.step {
-                MoveStep::Begin => (Name::StartMove, Reviewed(Change::Move(&c.org_id))),
-                MoveStep::Cancel => (Name::CancelMove, Never),
-                MoveStep::HandOver { .. } => (Name::HandOverOrganization, Never),
-                MoveStep::Accept(_) => (Name::AcceptOrganization, Never),
-            };
-            let audit = Named(Action::UpdateOrganization, name).on(Target::organization(&c.org_id));
-            client(Coordinates, audit, Role(Operation::ReleaseCluster), approval)
-        }
+    let (name, approval) = match c.step {
+        MoveStep::Begin => (Name::StartMove, Reviewed(Change::Move(&c.org_id))),
+        MoveStep::Cancel => (Name::CancelMove, Never),
+        MoveStep::HandOver { .. } => (Name::HandOverOrganization, Never),
+        MoveStep::Accept(_) => (Name::AcceptOrganization, Never),
+    };
+    let audit = Named(Action::UpdateOrganization, name).on(Target::organization(&c.org_id));
+    client(Coordinates, audit, Role(Operation::ReleaseCluster), approval)
+}
 
 pub(super) fn change_clock(c: &ChangeClock) -> Description<'_> {
-            let audit = |name| Named(Action::UpdateSettings, name).on(Target::new(None, "clock"));
-            match c {
-                ChangeClock::RecordJump(_) => {
-                    client(Coordinates, audit(Name::RecordClockJump), Credential, Never)
-                }
-                ChangeClock::Confirm => client(
-                    Coordinates,
-                    audit(Name::ConfirmClock),
-                    Role(Operation::UpdateSettings),
-                    Never,
-                ),
-                ChangeClock::Reset | ChangeClock::ForceReset => client(
-                    Coordinates,
-                    audit(Name::ResetClock),
-                    Role(Operation::UpdateSettings),
-                    Never,
-                ),
-            }
+    let audit = |name| Named(Action::UpdateSettings, name).on(Target::new(None, "clock"));
+    match c {
+        ChangeClock::RecordJump(_) => {
+            client(Coordinates, audit(Name::RecordClockJump), Credential, Never)
         }
+        ChangeClock::Confirm => {
+            client(Coordinates, audit(Name::ConfirmClock), Role(Operation::UpdateSettings), Never)
+        }
+        ChangeClock::Reset | ChangeClock::ForceReset => {
+            client(Coordinates, audit(Name::ResetClock), Role(Operation::UpdateSettings), Never)
+        }
+    }
+}
 
 pub(super) fn change_recovery(command: &ChangeRecovery) -> Description<'_> {
     let audit = |name| Named(Action::UpdateSettings, name).on(Target::new(None, "recovery_log"));
@@ -114,4 +100,3 @@ pub(super) fn change_recovery(command: &ChangeRecovery) -> Description<'_> {
         }
     }
 }
-

@@ -6,6 +6,7 @@ use super::organization::organizations_in;
 use super::{counters, scan_records};
 use crate::ids::{AppId, OrgId};
 use crate::keys;
+use crate::record::EventKind;
 use crate::record::{DeletedContent, DeletionReason, JournalEvent, JournalRow};
 use crate::space::{ReadError, Reader, Space};
 use crate::version_gates::COVERAGE_FROM;
@@ -147,7 +148,7 @@ pub fn hide_deleted_content(
             event.deletion_reason(),
             Some(DeletionReason::FormationDeleted | DeletionReason::Erased)
         );
-        if is_deleted && !is_blank && !event.is_presence() {
+        if is_deleted && !is_blank && event.kind != EventKind::Presence {
             DeletedContent::blank(event);
         }
     }

@@ -1,26 +1,55 @@
 //! The journal: every event of an organization in one gapless sequence.
 
-use minicbor::{Decode, Encode};
+use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 use serde::Serialize;
 
 use super::Images;
 use crate::hash::sha256;
-use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
+use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 
-/// What happened to the document.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize)]
-#[cbor(index_only)]
+/// The actor under which presence events are stored. The snapshots of documents have none, so a device can't forge it.
+const PRESENCE_ACTOR: &str = "peat-gateway:presence";
+
+/// What an event reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EventKind {
     /// One Automerge change.
-    #[n(0)]
     Change,
     /// The whole document as a node sent it (collections of which only the latest state is kept).
-    #[n(1)]
     Snapshot,
     /// The document was deleted.
-    #[n(2)]
     Tombstone,
+    /// A device's presence has changed. The event belongs to no document, and its patches are a JSON object that
+    /// describes the device.
+    Presence,
+}
+
+// Presence is stored as a snapshot with a reserved actor, which `EventRun::into_events` recognizes.
+impl<C> Encode<C> for EventKind {
+    fn encode<W: encode::Write>(
+        &self,
+        encoder: &mut Encoder<W>,
+        _: &mut C,
+    ) -> Result<(), encode::Error<W::Error>> {
+        let index = match self {
+            Self::Change => 0,
+            Self::Snapshot | Self::Presence => 1,
+            Self::Tombstone => 2,
+        };
+        encoder.u32(index)?.ok()
+    }
+}
+
+impl<'b, C> Decode<'b, C> for EventKind {
+    fn decode(decoder: &mut Decoder<'b>, _: &mut C) -> Result<Self, decode::Error> {
+        match decoder.u32()? {
+            0 => Ok(Self::Change),
+            1 => Ok(Self::Snapshot),
+            2 => Ok(Self::Tombstone),
+            index => Err(decode::Error::unknown_variant(index.into())),
+        }
+    }
 }
 
 impl EventKind {
@@ -30,6 +59,7 @@ impl EventKind {
             EventKind::Change => "change",
             EventKind::Snapshot => "snapshot",
             EventKind::Tombstone => "tombstone",
+            EventKind::Presence => "presence",
         }
     }
 }
@@ -43,7 +73,7 @@ pub struct JournalEvent {
     pub app_id: AppId,
     /// The document that the event belongs to.
     pub document: DocumentKey,
-    /// Whether the event is a change, a snapshot or a deletion.
+    /// What the event reports.
     pub kind: EventKind,
     /// The Automerge change hash; for a snapshot the SHA-256 of its sorted heads, for a tombstone of its
     /// payload.
@@ -231,6 +261,26 @@ impl JournalRow {
 }
 
 impl EventRun {
+    /// Returns the stored form of a device's presence event.
+    pub(crate) fn presence(
+        app: &AppId,
+        device: &PublicKey,
+        observed_at: u64,
+        event: RunEvent,
+    ) -> Self {
+        Self {
+            app_id: app.clone(),
+            // Sinks keep the events of one key in order.
+            document: DocumentKey::from_trusted(format!("_presence:{device}")),
+            kind: EventKind::Snapshot,
+            actor: PRESENCE_ACTOR.to_owned(),
+            observed_at,
+            document_sequence: 0,
+            events: vec![event],
+            provenance: None,
+        }
+    }
+
     /// Returns the individual events, omitting the first `skipped`.
     pub fn into_events(self, org: &OrgId, skipped: u64) -> impl Iterator<Item = JournalEvent> {
         let Self {
@@ -243,6 +293,7 @@ impl EventRun {
             events,
             provenance,
         } = self;
+        let is_presence = kind == EventKind::Snapshot && actor == PRESENCE_ACTOR;
         let numbered = (document_sequence..).zip(events);
         let left = numbered.skip(usize::try_from(skipped).unwrap_or(usize::MAX));
         left.map(move |(document_sequence, event)| {
@@ -251,7 +302,7 @@ impl EventRun {
                 event_id: event_id(org, &app_id, &document, kind, &change_hash),
                 app_id: app_id.clone(),
                 document: document.clone(),
-                kind,
+                kind: if is_presence { EventKind::Presence } else { kind },
                 change_hash,
                 document_sequence,
                 observed_at,

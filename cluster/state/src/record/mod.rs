@@ -150,7 +150,7 @@ pub use policy::{
 };
 pub use presence::{
     CONTACT_HOURS, CONTACT_INTERVAL_MS_MIN, ContactHour, DevicePresence, Expectation,
-    PRESENCE_ACTOR, PresenceSettings, PresenceState,
+    PresenceSettings, PresenceState,
 };
 pub use provider::{GROUPS_MAX, PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Person, Provider};
 pub use raise::raised_at_least;

@@ -2,14 +2,10 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{EventKind, JournalEvent};
-
 /// Minimum contact interval, in ms.
 pub const CONTACT_INTERVAL_MS_MIN: u64 = 10_000;
 /// The number of hours for which a device's contacts are kept.
 pub const CONTACT_HOURS: u64 = 7 * 24;
-/// The actor of presence events. The snapshots of documents have none, so a device can't forge it.
-pub const PRESENCE_ACTOR: &str = "peat-gateway:presence";
 
 /// Whether a device is in contact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -134,12 +130,4 @@ pub struct ContactHour {
     /// The highest smoothed round-trip time.
     #[n(7)]
     pub round_trip_ms: Option<u64>,
-}
-
-impl JournalEvent {
-    /// Whether the event reports a device's presence. It then belongs to no document, and its patches are a JSON object
-    /// that describes the device.
-    pub fn is_presence(&self) -> bool {
-        self.kind == EventKind::Snapshot && self.actor == PRESENCE_ACTOR
-    }
 }

@@ -77,8 +77,7 @@ fn nothing_is_trimmed_by_its_age_until_the_jump_is_confirmed() {
     let retention = SetAuditRetention::new(Some(org("acme")), Some(HOUR_MS));
     cluster.done(Command::SetAuditRetention(retention));
     let trim = |cluster: &mut Cluster| {
-        cluster
-            .done(Command::TrimAudit(TrimAudit::new(cluster.fence(), Some(org("acme")))));
+        cluster.done(Command::TrimAudit(TrimAudit::new(cluster.fence(), Some(org("acme")))));
         query::audit_floor(&cluster.rows, Some(&org("acme"))).unwrap().number
     };
     jump(&mut cluster);

@@ -55,11 +55,7 @@ fn totals(cluster: &Cluster) -> Totals {
 }
 
 fn request(document: &str, action: DocumentAction) -> Command {
-    Command::ChangeDocument(ChangeDocument::new(
-        (org("acme"), app("alpha")),
-        doc(document),
-        action,
-    ))
+    Command::ChangeDocument(ChangeDocument::new((org("acme"), app("alpha")), doc(document), action))
 }
 
 fn has_secret(cluster: &Cluster) -> bool {
@@ -157,9 +153,7 @@ fn erasure_takes_several_steps_in_a_long_journal_and_spares_later_writes() {
     assert!(pending(&cluster).is_empty() && has_secret(&cluster));
 
     while !query::erasures(&cluster.rows, &org("acme")).unwrap().is_empty() {
-        cluster.done(
-            Command::ContinueErasure(ContinueErasure::new(cluster.fence(), org("acme"))),
-        );
+        cluster.done(Command::ContinueErasure(ContinueErasure::new(cluster.fence(), org("acme"))));
     }
     assert!(!has_secret(&cluster));
     let journal = query::journal_events(&cluster.rows, &org("acme"), 0, 100, usize::MAX).unwrap();

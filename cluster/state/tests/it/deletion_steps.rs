@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use peat_gateway_state::command::{ContinueDeletion, };
+use peat_gateway_state::command::ContinueDeletion;
 use peat_gateway_state::query::{DELETION_IN_PROGRESS, deleting_organizations};
 use peat_gateway_state::record::EventKind;
 use peat_gateway_state::version_gates::DELETION_STEPS_FROM;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use peat_gateway_state::command::{
-    ChangeLinks, ChangePresence, Entitlement, LinkChange, PresenceChange,
-    ReportPresence, Transition,
+    ChangeLinks, ChangePresence, Entitlement, LinkChange, PresenceChange, ReportPresence,
+    Transition,
 };
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::outcome::code;
@@ -93,7 +93,7 @@ fn successor_inherits_the_same_whenever_the_leader_reports_the_removal() {
         let issued =
             cluster.send(enroll::issue("acme", "alpha", certificate, Entitlement::Operator));
         assert!(!matches!(issued.outcome, Outcome::Rejected(_)), "{issued:?}");
-        cluster.done(report(&cluster, Some(PresenceState::Connected)).into());
+        cluster.done(report(&cluster, Some(PresenceState::Connected)));
         let interval = vec![PresenceChange::Interval(Some(60_000))];
         let steps = [
             Command::ChangePresence(ChangePresence::new(id.clone(), Some(old), interval)),
@@ -102,12 +102,12 @@ fn successor_inherits_the_same_whenever_the_leader_reports_the_removal() {
         ];
         for (step, command) in steps.into_iter().enumerate() {
             if step == removed_before {
-                cluster.done(report(&cluster, None).into());
+                cluster.done(report(&cluster, None));
             }
             let applied = cluster.send(command);
             assert!(!matches!(applied.outcome, Outcome::Rejected(_)), "{applied:?}");
         }
-        cluster.done(report(&cluster, None).into());
+        cluster.done(report(&cluster, None));
         let stored = query::device_presences(&cluster.rows, formation.0, formation.1).unwrap();
         let intervals: Vec<_> =
             stored.iter().map(|(key, one)| (*key, one.expectation.interval_ms)).collect();

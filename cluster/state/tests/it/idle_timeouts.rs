@@ -1,6 +1,6 @@
 //! The idle timeouts of sessions, as security settings.
 
-use peat_gateway_state::command::{ChangeAccess, ChangeSecuritySettings, };
+use peat_gateway_state::command::{ChangeAccess, ChangeSecuritySettings};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::{IdleTimeouts, next_expiry};
 use peat_gateway_state::record::{Grant, Grantee, Role};

@@ -29,8 +29,7 @@ pub(crate) fn relocation(cluster: &Cluster) -> Option<Relocation> {
 pub(crate) fn stop(cluster: &mut Cluster) -> Relocation {
     cluster.done(step(MoveStep::Begin));
     let index = relocation(cluster).expect("the move has begun").index;
-    cluster
-        .done(Command::ConfirmStop(ConfirmStop::new(cluster.fence(), org("acme"), index)));
+    cluster.done(Command::ConfirmStop(ConfirmStop::new(cluster.fence(), org("acme"), index)));
     relocation(cluster).expect("the move has begun")
 }
 

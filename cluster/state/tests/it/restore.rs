@@ -3,8 +3,8 @@
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::apply::restore::{Backup, Facts, RAISE, Restoration, each_row, raise};
 use peat_gateway_state::command::{
-    ChangeRecovery, ChangeTrust, ClaimEpoch, Fence, Idempotency, RotationStart,
-    TrustChange, UpdateSettings,
+    ChangeRecovery, ChangeTrust, ClaimEpoch, Fence, Idempotency, RotationStart, TrustChange,
+    UpdateSettings,
 };
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::NodeId;
@@ -332,9 +332,8 @@ fn every_backup_is_held_until_its_recovery_log_is_replayed_or_waived() {
         })
     };
     let recovery = |change| Command::ChangeRecovery(change);
-    let trust = |change| {
-        Command::ChangeTrust(ChangeTrust::new((org("acme"), app("alpha")), change))
-    };
+    let trust =
+        |change| Command::ChangeTrust(ChangeTrust::new((org("acme"), app("alpha")), change));
     let mut start = RotationStart::new(make::sealed(2));
     start.previous_genesis = Some(make::sealed(2));
     let rotate = trust(TrustChange::StartRotation(start.into()));

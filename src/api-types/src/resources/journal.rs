@@ -23,7 +23,8 @@ impl From<EventKind> for EventKindView {
     fn from(kind: EventKind) -> Self {
         match kind {
             EventKind::Change => Self::Change,
-            EventKind::Snapshot => Self::Snapshot,
+            // Clients know three kinds, so `event_type` tells presence apart.
+            EventKind::Snapshot | EventKind::Presence => Self::Snapshot,
             EventKind::Tombstone => Self::Tombstone,
         }
     }

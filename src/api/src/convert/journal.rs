@@ -2,12 +2,12 @@
 
 use peat_gateway_api_types::EventView;
 use peat_gateway_control::organizations::journal::Event;
-use peat_gateway_state::record::PRESENCE_ACTOR;
+use peat_gateway_state::record::EventKind;
 use serde_json::value::RawValue;
 
 /// Describes an event, keeping its content's JSON text unchanged.
 pub(crate) fn event_view(event: Event) -> EventView {
-    let event_type = (event.actor_id == PRESENCE_ACTOR).then(|| "presence".to_owned());
+    let event_type = (event.kind == EventKind::Presence).then(|| event.kind.word().to_owned());
     let diverged = event.provenance.as_ref().map(|provenance| provenance.diverged);
     let (received_from, versions) = event
         .provenance

@@ -6,8 +6,9 @@ use peat_gateway_host::delivery_memory::DeliveryMemory;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
-    CommitCursors, ConfirmStop, CoverageUpdate, CursorAdvance, DeadLetterReport, PART_BYTES_MAX, ReportCoverage, ReportSink, SettleDeadLetters, SinkUpdate, StagePart,
-    StagedDeadLetter, TrimJournal,
+    CommitCursors, ConfirmStop, CoverageUpdate, CursorAdvance, DeadLetterReport, PART_BYTES_MAX,
+    ReportCoverage, ReportSink, SettleDeadLetters, SinkUpdate, StagePart, StagedDeadLetter,
+    TrimJournal,
 };
 use peat_gateway_state::ids::{AppId, Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::outcome::code;

@@ -63,7 +63,9 @@ impl Replay {
 
     /// Advances past the next event. Returns its images if it has none and they can be rebuilt.
     pub(crate) fn advance(&mut self, event: &JournalEvent) -> Option<Images> {
-        if event.is_presence() || !self.filter.matches(&event.app_id, &event.document, event.kind) {
+        if event.kind == EventKind::Presence
+            || !self.filter.matches(&event.app_id, &event.document, event.kind)
+        {
             return None;
         }
         let id = (event.app_id.clone(), event.document.clone());
@@ -97,6 +99,7 @@ fn after(event: &JournalEvent, previous: Option<&Known>) -> Option<Known> {
     // Before cluster version 8, events didn't mark wrappers, and their patches could round numbers.
     event.provenance.as_ref()?;
     let (content, is_wrapped) = match (event.kind, &event.images) {
+        (EventKind::Presence, _) => return None,
         (EventKind::Tombstone, _) => (Vec::new(), false),
         (EventKind::Snapshot, _) => (event.patches.clone(), event.wrapping.is_some()),
         (EventKind::Change, Some(images)) => (images.after.clone(), images.is_after_wrapped),

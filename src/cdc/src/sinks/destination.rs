@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use peat_gateway_host::redaction::redact_urls;
 use peat_gateway_state::command::RepairFrom;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
+use peat_gateway_state::record::EventKind;
 use peat_gateway_state::record::{JournalEvent, ResponseHeader, with_response};
 use thiserror::Error;
 use tokio::sync::mpsc;
@@ -26,7 +27,7 @@ pub const TEST_KIND: &str = "test";
 /// The [`Delivery::kind`] of a forwarded audit entry, whose `document` names its chain.
 pub const AUDIT_KIND: &str = "audit";
 /// The [`Delivery::kind`] of an event about a device's presence.
-pub const PRESENCE_KIND: &str = "presence";
+pub const PRESENCE_KIND: &str = EventKind::Presence.word();
 
 /// An event being delivered to a sink.
 #[derive(Clone, Debug)]

@@ -56,7 +56,7 @@ impl ImageRecorder {
         let given = event.images.take();
         let (mut images, next) = match (event.kind(), given) {
             _ if !previous.is_on() => return,
-            (EventKind::Change, None) => return,
+            (EventKind::Change, None) | (EventKind::Presence, _) => return,
             (EventKind::Change, Some(images)) => {
                 let next = Self::Content {
                     text: images.after.clone(),

@@ -171,8 +171,7 @@ impl<J: Journal> ObservationTask<J> {
         if let Some(command) = self.observation.take_uptime() {
             let journal = self.context.proposer.journal.clone();
             // Without this record, the next leader only assumes a longer outage.
-            let record =
-                async move { drop(journal.propose(Command::RecordUptime(command)).await) };
+            let record = async move { drop(journal.propose(Command::RecordUptime(command)).await) };
             self.recording = Some(AbortOnDropHandle::new(tokio::spawn(record)));
         }
         let jobs = self.context.jobs.clone();

@@ -2,7 +2,8 @@
 
 use super::{monitoring, recovery};
 use crate::command::{
-    ChangeAccess, ChangeClock, ChangeLifecycle, Command, Entitlement, LinkChange, MoveStep, StartJob,
+    ChangeAccess, ChangeClock, ChangeLifecycle, Command, Entitlement, LinkChange, MoveStep,
+    StartJob,
 };
 use crate::record::{AuditDetail, DocumentAction};
 
@@ -129,4 +130,3 @@ fn of_settings(changes: &[(String, Option<String>)]) -> Vec<AuditDetail> {
     };
     changes.iter().map(detail).collect()
 }
-

@@ -59,6 +59,7 @@ fn no_stored_type_or_variant_lacks_golden_bytes() {
             }
         }
     }
+    assert_eq!(read_golden("EventKind").len(), 3, "presence is stored as a snapshot");
     let commands = [read_golden("Command"), read_golden("Extension")];
     for name in Command::NAMES {
         let is_present = commands.iter().any(|golden| golden.contains_key(&format!("v1 {name}")));

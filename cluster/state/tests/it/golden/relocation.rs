@@ -26,6 +26,5 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     samples.add("full", &step);
     let confirmation = ConfirmStop::new(fence, org("acme"), 2);
     samples.add("full", &confirmation);
-    samples
-        .add_nested(&[Command::MoveOrganization(step), Command::ConfirmStop(confirmation)]);
+    samples.add_nested(&[Command::MoveOrganization(step), Command::ConfirmStop(confirmation)]);
 }

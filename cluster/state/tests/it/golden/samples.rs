@@ -80,6 +80,6 @@ impl<'b> Decode<'b, ()> for Extension {
     fn decode(decoder: &mut Decoder<'b>, _: &mut ()) -> Result<Self, decode::Error> {
         let bytes = [FIRST_TAG, &decoder.input()[decoder.position()..]].concat();
         decoder.skip()?;
-        minicbor::decode(&bytes).map(Self)
+        decode(&bytes).map(Self)
     }
 }

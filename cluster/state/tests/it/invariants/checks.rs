@@ -300,7 +300,7 @@ fn quotas_hold_where_something_grew(before: &Rows, rows: &Rows, id: &OrgId) {
             journal(rows, id).into_iter().filter(|one| !earlier.contains(one)).collect();
         let may_exceed = |event: &JournalEvent| {
             use DeletionReason::{Erased, FormationDeleted};
-            event.is_presence()
+            event.kind == EventKind::Presence
                 || matches!(event.deletion_reason(), Some(Erased | FormationDeleted))
         };
         assert!(

@@ -31,10 +31,10 @@ pub(super) fn command(
     let request = |action| {
         Command::ChangeDocument(ChangeDocument::new(formation.clone(), doc(document), action))
     };
-    (match number {
-        0..2 => return delete(DeletionReason::Expired),
+    match number {
+        0..2 => delete(DeletionReason::Expired),
         2 => Command::SendDeletions(SendDeletions::new(org(org_id), app(app_id))),
-        3..7 => return delete(DeletionReason::Erased),
+        3..7 => delete(DeletionReason::Erased),
         7 => {
             let change =
                 CoverageChange::Backfill { scope: BackfillScope::default(), resends: false };
@@ -53,7 +53,7 @@ pub(super) fn command(
             formation,
             (number == 14).then(|| make::sealed(1)),
         )),
-    })
+    }
 }
 
 /// The queue of deletions has exactly the deleted documents, and the totals count them.

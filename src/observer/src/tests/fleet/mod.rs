@@ -12,8 +12,8 @@ use bytes::Bytes;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::tombstone::{Direction, Tombstone};
 use peat_gateway_state::command::{
-    AppendChanges, ChangeDocument, ChangePresence, DocumentBatch, PresenceChange,
-    RowForm, SequencedEvent, SetHistoryRetention, SetPolicies,
+    AppendChanges, ChangeDocument, ChangePresence, DocumentBatch, PresenceChange, RowForm,
+    SequencedEvent, SetHistoryRetention, SetPolicies,
 };
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{CollectionPolicy, DocumentAction, EVENTS_KEPT, HistoryRetention};
@@ -302,7 +302,7 @@ impl Fleet {
     }
 
     fn operate(&mut self, command: Command) {
-        assert_eq!(self.journal.apply(command.into()), Outcome::Done);
+        assert_eq!(self.journal.apply(command), Outcome::Done);
         self.observation.read_identities(Moment::now()).unwrap();
         self.observation.read_policies(Moment::now()).unwrap();
         self.pass(Duration::ZERO);

@@ -14,9 +14,7 @@ use peat_gateway_control::enrollment::{Admission, Applicant};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::announcement::revocation_key;
 use peat_gateway_mesh::certificate::MeshCertificate;
-use peat_gateway_state::command::{
-    AppendChanges, DocumentBatch, RowForm, SequencedEvent,
-};
+use peat_gateway_state::command::{AppendChanges, DocumentBatch, RowForm, SequencedEvent};
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::Tier;
 use peat_gateway_state::{Command, query};

@@ -173,8 +173,8 @@ impl Site {
     }
 
     /// Applies a command as the leader, which must succeed.
-    pub(super) fn lead(&self, command: impl Into<Command>) -> Outcome {
-        let outcome = self.journal.cluster.lead(command.into());
+    pub(super) fn lead(&self, command: Command) -> Outcome {
+        let outcome = self.journal.cluster.lead(command);
         assert!(!matches!(outcome, Outcome::Rejected(_)), "{outcome:?}");
         outcome
     }

@@ -10,7 +10,7 @@ use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_state::Outcome;
 use peat_gateway_state::command::{
-    AppendChanges, DocumentBatch, Command, RowForm, SequencedEvent, SetPolicies,
+    AppendChanges, Command, DocumentBatch, RowForm, SequencedEvent, SetPolicies,
 };
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::record::{CollectionPolicy, LinkSettings};
