@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peat_gateway_api_types::{FormationBody, NewOrganization, OrganizationPatch, query};
+use peat_gateway_api_types::{FormationSpec, NewOrganization, OrganizationPatch, query};
 use peat_gateway_client::{Client, Request, requests};
 use peat_gateway_mesh::node::Pacing;
 use serde::Serialize;
@@ -107,7 +107,7 @@ fn responses_decode_into_their_types_without_loss() {
             get_move("acme"), begin_move("acme"), cancel_move("acme"),
             health(),
         );
-        round_trip(&client, requests::specs::list_sinks("acme")).await;
+        round_trip(&client, requests::list_sinks("acme")).await;
         assert_eq!(client.call(requests::list_sinks("acme")).await.unwrap()[0].sink_id, sink);
         let dry_run = requests::delete_sink("acme", &sink).query(&query::DryRunQuery { dry_run: Some(true) });
         assert!(round_trip(&client, dry_run).await.is_some());
@@ -137,7 +137,7 @@ fn writes_are_applied_once_across_a_leader_crash_and_lists_are_complete() {
         // A write that was applied twice would fail with `already_exists`.
         let first = writes.join_next().await.unwrap().unwrap().unwrap();
         cluster.nodes[leader].kill();
-        let formation: FormationBody = typed(json!({"app_id": "field"}));
+        let formation: FormationSpec = typed(json!({"app_id": "field"}));
         client.call(requests::create_formation(&first.org_id, &formation)).await.unwrap();
         for result in writes.join_all().await {
             result.unwrap();

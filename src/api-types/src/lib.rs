@@ -17,6 +17,7 @@ mod strict;
 pub mod times;
 
 mod destinations;
+mod known_words;
 mod reports;
 mod resources;
 mod specs;

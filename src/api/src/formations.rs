@@ -3,9 +3,9 @@
 use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::query::{DryRunQuery, ListQuery, PageQuery};
+use peat_gateway_api_types::schemas::{FormationBody, FormationPatch};
 use peat_gateway_api_types::{
-    CredentialsView, DeletionPreview, FormationBody, FormationPatch, FormationResource,
-    FormationSpec, FormationView, GatewayIdentity,
+    CredentialsView, DeletionPreview, FormationSpec, FormationView, GatewayIdentity,
 };
 use peat_gateway_control::Reply;
 use peat_gateway_control::organizations::removal::Part;
@@ -33,7 +33,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(get_gateway_identity))
 }
 
-fn respond(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationResource> {
+fn respond(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationView> {
     let revision = reply.value.revision;
     ApiResponse::of(reply, |formation| formation_view(formation, &api.service)).tagged(revision)
 }
@@ -51,7 +51,7 @@ async fn list_formations(
     Ids(org): Ids<String>,
     uri: Uri,
     request: ReadRequest<(PageQuery, ListQuery)>,
-) -> HandlerResult<Vec<FormationResource>> {
+) -> HandlerResult<Vec<FormationView>> {
     let (page, list) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
     if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
@@ -83,7 +83,7 @@ async fn create_formation(
     State(api): State<Api>,
     Ids(org): Ids<String>,
     request: WriteRequest<Body<FormationSpec>>,
-) -> HandlerResult<FormationResource> {
+) -> HandlerResult<FormationView> {
     let Body(spec) = request.body;
     let created = api.service.formations.create(&request.call, &org, spec).await?;
     let location = format!("/orgs/{org}/formations/{}", created.value.app_id);
@@ -101,7 +101,7 @@ async fn get_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     request: ReadRequest<()>,
-) -> HandlerResult<FormationResource> {
+) -> HandlerResult<FormationView> {
     Ok(respond(&api, api.service.formations.get(&request.call, &org, &app).await?))
 }
 
@@ -117,7 +117,7 @@ async fn update_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     request: WriteRequest<Body<FormationSpec>>,
-) -> HandlerResult<FormationResource> {
+) -> HandlerResult<FormationView> {
     let WriteRequest { call, body: Body(spec), expected_revision } = request;
     let formations = &api.service.formations;
     Ok(respond(&api, formations.update(&call, (&org, &app), expected_revision, spec).await?))
@@ -181,7 +181,7 @@ async fn suspend_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     request: WriteRequest<Empty>,
-) -> HandlerResult<FormationResource> {
+) -> HandlerResult<FormationView> {
     set_status(&api, &org, &app, request, FormationStatus::Suspended).await
 }
 
@@ -196,7 +196,7 @@ async fn resume_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     request: WriteRequest<Empty>,
-) -> HandlerResult<FormationResource> {
+) -> HandlerResult<FormationView> {
     set_status(&api, &org, &app, request, FormationStatus::Active).await
 }
 
@@ -206,7 +206,7 @@ async fn set_status(
     app: &str,
     request: WriteRequest<Empty>,
     status: FormationStatus,
-) -> HandlerResult<FormationResource> {
+) -> HandlerResult<FormationView> {
     let WriteRequest { call, expected_revision, .. } = request;
     let formations = &api.service.formations;
     Ok(respond(api, formations.set_status(&call, (org, app), expected_revision, status).await?))

@@ -3,16 +3,12 @@
 
 use std::sync::LazyLock;
 
-use peat_gateway_api_types::{
-    ChangedPath, FormationSpec, Problem, RequiredApproval, SinkSpec, Spec, SpecUsage, WatchHello,
-};
+use peat_gateway_api_types::{ChangedPath, Problem, RequiredApproval, WatchHello};
 use peat_gateway_identity::{certificate, oidc, saml};
-use peat_gateway_state::record::Role;
 use serde_json::{Map, Value, json};
 use utoipa::OpenApi;
 use utoipa::openapi::OpenApi as Document;
 
-use super::audit::action_names;
 use super::auth::is_public;
 use super::problem;
 
@@ -100,71 +96,9 @@ pub(super) fn render(document: &Document) -> String {
         (path, item)
     });
     value["paths"] = Value::Object(completed.collect());
-    let schemas = &mut value["components"]["schemas"];
-    list_known_words(schemas);
-    add_spec_fields::<FormationSpec>(schemas, "Formation");
-    add_spec_fields::<SinkSpec>(schemas, "Sink");
-    name_variant_payloads(schemas);
     let mut text = serde_json::to_string_pretty(&value).expect("a JSON value is serializable");
     text.push('\n');
     text
-}
-
-/// Adds the fields that a spec has gained to the schemas of its released requests and response, whose Rust types
-/// can't gain fields. Generated clients keep their type names that way.
-fn add_spec_fields<S: Spec>(schemas: &mut Value, resource: &str) {
-    let add_missing = |to: &mut Value, name: &str, schema: Value| {
-        if to[name].is_null() {
-            to[name] = schema;
-        }
-    };
-    for (suffix, usage) in
-        [("Body", SpecUsage::Create), ("Patch", SpecUsage::Update), ("View", SpecUsage::Response)]
-    {
-        let released = &mut schemas[format!("{resource}{suffix}")]["properties"];
-        for (name, field) in S::schema_for(usage)["properties"].as_object().into_iter().flatten() {
-            add_missing(released, name, field.clone());
-        }
-    }
-    let mut referenced = Vec::new();
-    S::schemas(&mut referenced);
-    for (name, schema) in referenced {
-        add_missing(schemas, &name, json!(schema));
-    }
-}
-
-/// Moves the fields of each struct variant to a schema of their own, such as `AuditDecisionApproved`. utoipa nests
-/// them in the enum's `oneOf`, and openapi-python-client then drops the variant.
-fn name_variant_payloads(schemas: &mut Value) {
-    let Some(schemas) = schemas.as_object_mut() else { return };
-    let mut payloads = Map::new();
-    for (owner, schema) in schemas.iter_mut() {
-        let variants = schema.get_mut("oneOf").and_then(Value::as_array_mut).into_iter().flatten();
-        let fields = variants.filter_map(|one| one.get_mut("properties")?.as_object_mut());
-        for (variant, payload) in fields.flatten() {
-            if payload.get("properties").is_some() {
-                let name = format!("{owner}{variant}");
-                let reference = json!({ "$ref": format!("#/components/schemas/{name}") });
-                payloads.insert(name, std::mem::replace(payload, reference));
-            }
-        }
-    }
-    schemas.extend(payloads);
-}
-
-/// Lists the actions and roles that this build supports. Other values stay valid, as later builds add more.
-fn list_known_words(schemas: &mut Value) {
-    let roles: Vec<_> = Role::ALL.iter().map(|role| role.name()).collect();
-    let fields: [(&str, Value, &[&str]); 2] = [
-        ("action", json!(action_names()), &["AuditActionView", "AuditEntryView"]),
-        ("role", json!(roles), &["AccessRoleView", "ApiTokenBody", "BindingBody", "GrantView"]),
-    ];
-    for (field, words, owners) in fields {
-        for owner in owners {
-            schemas[*owner]["properties"][field]["anyOf"] =
-                json!([{ "enum": words }, { "type": "string" }]);
-        }
-    }
 }
 
 /// Adds the common parameters, headers, security requirements and error responses.
@@ -311,27 +245,17 @@ mod tests {
     fn fields_of_a_struct_variant_have_a_named_schema() {
         let document: Value = serde_json::from_str(text()).unwrap();
         let schemas = &document["components"]["schemas"];
+        // openapi-python-client drops a variant whose fields are inline.
+        for (owner, schema) in schemas.as_object().unwrap() {
+            let variants = schema["oneOf"].as_array().into_iter().flatten();
+            let mut payloads = variants.filter_map(|one| one["properties"].as_object()).flatten();
+            assert!(payloads.all(|(_, payload)| payload["properties"].is_null()), "{owner}");
+        }
         for owner in ["AuditDecision", "ImportedDecision"] {
             let name = format!("{owner}Denied");
             let reference = &schemas[owner]["oneOf"][1]["properties"]["Denied"]["$ref"];
             assert_eq!(*reference, format!("#/components/schemas/{name}"));
             assert_eq!(schemas[name]["required"], json!(["reason"]));
         }
-    }
-
-    #[test]
-    fn field_that_only_the_spec_has_is_documented_where_it_is_allowed() {
-        let released = json!({ "properties": { "order": "as released" } });
-        let mut schemas =
-            json!({ "SinkBody": released, "SinkPatch": released, "SinkView": released });
-        add_spec_fields::<SinkSpec>(&mut schemas, "Sink");
-        let has = |name: &str, field: &str| schemas[name]["properties"][field].is_object();
-        assert!(
-            has("SinkBody", "redact") && has("SinkPatch", "redact") && has("SinkView", "redact")
-        );
-        assert!(has("SinkBody", "start") && !has("SinkPatch", "start"));
-        assert!(!has("SinkView", "credentials"));
-        assert_eq!(schemas["SinkView"]["properties"]["order"], "as released");
-        assert!(schemas["RedactedFields"].is_object());
     }
 }

@@ -118,8 +118,8 @@ pub(crate) async fn sink(context: &Context, org: &str, decode: &Decode) -> Resul
     {
         eprintln!("warning: this turns off the option that it omits; to keep it, add --merge");
     }
-    let sink = context.client.call(requests::specs::get_sink(org, &decode.sink)).await?;
-    let warnings = decoding_warnings(&sink.spec, old, decoding);
+    let sink = context.client.call(requests::get_sink(org, &decode.sink)).await?;
+    let warnings = decoding_warnings(&SinkSpec::from(&sink), old, decoding);
     decode.warnings.print_and_confirm(&warnings)?;
     context
         .show(requests::set_sink_decoding(org, &decode.sink, &decoding), DECODING_COLUMNS)

@@ -221,8 +221,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 Failure::new(Exit::Usage, why)
             })?;
             let saved = SavedEnrollment::read(&certificate_file)?;
-            let request =
-                requests::specs::renew_certificate(org, app, &saved.renewal(&key, org, app)?);
+            let request = requests::renew_certificate(org, app, &saved.renewal(&key, org, app)?);
             let renewed = client.send(request).await?.into_json();
             saved.update(&renewed)?;
             renewed

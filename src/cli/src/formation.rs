@@ -10,7 +10,6 @@ use peat_gateway_api_types::{
     Access, EnrollmentBody, FormationSpec, FormationView, PoliciesBody, Policy, SecretText,
 };
 use peat_gateway_client::requests;
-use peat_gateway_client::requests::specs;
 use peat_gateway_config::{Process, path_argument};
 use serde_json::Value;
 
@@ -320,12 +319,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             spec.shared_key = shared_key.map(|key| SecretText::new(key.as_str()));
             spec.device_app_id = device_app_id;
             spec.shared_port = shared_port.then_some(true);
-            specs::create_formation(org, &spec)
+            requests::create_formation(org, &spec)
         }
         Verb::Get { app } => {
             print(
                 &context,
-                context.client.send(specs::get_formation(org, app.id())).await?.json(),
+                context.client.send(requests::get_formation(org, app.id())).await?.json(),
             )?;
             return show::formation_settings(&context, org, &app.id()).await;
         }
@@ -339,16 +338,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             spec.static_peers = peers;
             spec.enrollment = enrollment.body();
             spec.disconnect_devices = disconnects.then_some(true);
-            specs::update_formation(org, target.app.id(), &spec).if_match(target.if_match)
+            requests::update_formation(org, target.app.id(), &spec).if_match(target.if_match)
         }
         Verb::Suspend { target, confirm } => {
             confirm
                 .preview(&context, requests::list_affected_devices(org, target.app.id()))
                 .await?;
-            specs::suspend_formation(org, target.app.id()).if_match(target.if_match)
+            requests::suspend_formation(org, target.app.id()).if_match(target.if_match)
         }
         Verb::Resume(target) => {
-            specs::resume_formation(org, target.app.id()).if_match(target.if_match)
+            requests::resume_formation(org, target.app.id()).if_match(target.if_match)
         }
     };
     let formation = context.client.send(request).await?.into_json();

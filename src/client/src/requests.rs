@@ -169,14 +169,14 @@ operations! {
     approve_enrollment(org_id, app_id, public_key): POST "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/approve" body ApprovalBody => CertificateView;
     deny_enrollment(org_id, app_id, public_key): POST "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/deny" body DenialBody => EnrollmentRequestView;
     reopen_enrollment(org_id, app_id, public_key): POST "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/reopen" => EnrollmentRequestView;
-    renew_certificate(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/renew" body RenewBody => CertificateView;
+    renew_certificate(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/renew" body RenewBody => RenewedView;
     exchange_token(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/token", form ExchangeForm => ExchangedView;
 
     list_formations(org_id): GET "/orgs/{org_id}/formations" => Vec<FormationView>;
-    create_formation(org_id): POST "/orgs/{org_id}/formations" body FormationBody => FormationView;
+    create_formation(org_id): POST "/orgs/{org_id}/formations" body FormationSpec => FormationView;
     delete_formation(org_id, app_id): DELETE "/orgs/{org_id}/formations/{app_id}" => Option<DeletionPreview>;
     get_formation(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}" => FormationView;
-    update_formation(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}" body FormationPatch => FormationView;
+    update_formation(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}" body FormationSpec => FormationView;
     list_affected_devices(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/affected-devices" => Vec<AffectedDevice>;
     get_mesh_credentials(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/credentials" => CredentialsView;
     get_gateway_identity(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/gateway" => GatewayIdentity;
@@ -291,18 +291,18 @@ operations! {
     replace_rule(org_id, rule_id): PUT "/orgs/{org_id}/policy-rules/{rule_id}" body RuleBody => RuleView;
 
     list_sinks(org_id): GET "/orgs/{org_id}/sinks" => Vec<SinkView>;
-    create_sink(org_id): POST "/orgs/{org_id}/sinks" body SinkBody => SinkView;
-    test_new_sink(org_id): POST "/orgs/{org_id}/sinks/test" body SinkBody => AttemptView;
+    create_sink(org_id): POST "/orgs/{org_id}/sinks" body SinkSpec => SinkView;
+    test_new_sink(org_id): POST "/orgs/{org_id}/sinks/test" body SinkSpec => AttemptView;
     delete_sink(org_id, sink_id): DELETE "/orgs/{org_id}/sinks/{sink_id}" => Option<DeletionPreview>;
     get_sink(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}" => SinkView;
-    update_sink(org_id, sink_id): PATCH "/orgs/{org_id}/sinks/{sink_id}" body SinkPatch => SinkView;
+    update_sink(org_id, sink_id): PATCH "/orgs/{org_id}/sinks/{sink_id}" body SinkSpec => SinkView;
     list_attempts(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/attempts" => Vec<AttemptView>;
     start_backfill(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/backfill" body BackfillBody => SinkCoverage;
     dismiss_backfill(org_id, sink_id): DELETE "/orgs/{org_id}/sinks/{sink_id}/backfill" => SinkCoverage;
     get_sink_coverage(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/coverage" => SinkCoverage;
     explain_delivery(org_id, sink_id, document_id): GET "/orgs/{org_id}/sinks/{sink_id}/deliveries/{document_id}" => Vec<DeliveryExplanation>;
     list_recent_events(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/recent-events" => RecentEvents;
-    preview_sink_update(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/preview" body SinkPatch => SinkUpdatePreview;
+    preview_sink_update(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/preview" body SinkSpec => SinkUpdatePreview;
     decide_repair(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/repair" body RepairDecision => SinkCoverage;
     get_credential_names(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/credentials" => CredentialNames;
     get_cursor(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/cursor" => CursorView;
@@ -327,28 +327,11 @@ operations! {
     revoke_token(org_id, token_id): POST "/orgs/{org_id}/tokens/{token_id}/revoke" => TokenView;
 }
 
-/// The operations on formations and sinks, and renewal, with types that also have the fields that later releases add.
+/// The operations on formations and sinks, and renewal.
 pub mod specs {
-    use super::*;
-
-    operations! {
-        list_formations(org_id): GET "/orgs/{org_id}/formations" => Vec<FormationResource>;
-        create_formation(org_id): POST "/orgs/{org_id}/formations" body FormationSpec => FormationResource;
-        get_formation(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}" => FormationResource;
-        update_formation(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}" body FormationSpec => FormationResource;
-        resume_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/resume" => FormationResource;
-        suspend_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/suspend" => FormationResource;
-        renew_certificate(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/renew" body RenewBody => RenewedView;
-
-        list_sinks(org_id): GET "/orgs/{org_id}/sinks" => Vec<SinkResource>;
-        create_sink(org_id): POST "/orgs/{org_id}/sinks" body SinkSpec => SinkResource;
-        test_new_sink(org_id): POST "/orgs/{org_id}/sinks/test" body SinkSpec => AttemptView;
-        get_sink(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}" => SinkResource;
-        update_sink(org_id, sink_id): PATCH "/orgs/{org_id}/sinks/{sink_id}" body SinkSpec => SinkResource;
-        preview_sink_update(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/preview" body SinkSpec => SinkUpdatePreview;
-        pause_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/pause" => SinkResource;
-        resume_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/resume" => SinkResource;
-        seek_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/seek" body SeekBody => SinkResource;
-        validate_sink(org_id): POST "/orgs/{org_id}/validate/sink" body SinkValidation => SinkValidationView;
-    }
+    pub use super::{
+        create_formation, create_sink, get_formation, get_sink, list_formations, list_sinks,
+        pause_sink, preview_sink_update, renew_certificate, resume_formation, resume_sink,
+        seek_sink, suspend_formation, test_new_sink, update_formation, update_sink, validate_sink,
+    };
 }

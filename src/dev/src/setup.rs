@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use peat_gateway_client::types::{
-    Access, EnrollmentBody, FileSink, FormationBody, FormationPatch, NewOrganization, Policy,
-    QuotasPatch, SinkResource, SinkSpec, SinkType, Start,
+    Access, EnrollmentBody, FileSink, FormationSpec, NewOrganization, Policy, QuotasPatch,
+    SinkSpec, SinkType, SinkView, Start,
 };
 use peat_gateway_client::{Error, Request, requests};
 use serde::de::DeserializeOwned;
@@ -85,25 +85,20 @@ async fn ensure<T: DeserializeOwned>(
 
 async fn formation(demo: &mut Demo) -> Result<(), DevError> {
     let peers = vec![format!("{MESH_NODE}@127.0.0.1:{}", demo.mesh_node_port)];
-    let create = requests::create_formation(
-        ORG,
-        &FormationBody {
-            app_id: FORMATION.into(),
-            enrollment_policy: Policy::Open,
-            static_peers: peers.clone(),
-            // Devices that the user connects with the formation's credentials need no certificate.
-            enrollment: Some(EnrollmentBody {
-                mesh_access: Some(Access::Secret),
-                ..EnrollmentBody::default()
-            }),
-            ..FormationBody::default()
-        },
-    );
+    let mut spec = FormationSpec::default();
+    spec.app_id = Some(FORMATION.into());
+    spec.enrollment_policy = Some(Policy::Open);
+    spec.static_peers = Some(peers.clone());
+    // Devices that the user connects with the formation's credentials need no certificate.
+    spec.enrollment =
+        Some(EnrollmentBody { mesh_access: Some(Access::Secret), ..EnrollmentBody::default() });
+    let create = requests::create_formation(ORG, &spec);
     let get = requests::get_formation(ORG, FORMATION);
     let formation = ensure(demo, "create the formation", get, create).await?;
     // The directory may be from a run whose mesh node used a different port.
     if formation.static_peers != peers {
-        let patch = FormationPatch { static_peers: Some(peers), ..FormationPatch::default() };
+        let mut patch = FormationSpec::default();
+        patch.static_peers = Some(peers);
         let update = requests::update_formation(ORG, FORMATION, &patch);
         step(demo, "add the mesh node to the formation", update).await?;
     }
@@ -111,7 +106,7 @@ async fn formation(demo: &mut Demo) -> Result<(), DevError> {
 }
 
 async fn sink(demo: &mut Demo) -> Result<(), DevError> {
-    let sinks = (demo.client.list(requests::specs::list_sinks(ORG)).await)
+    let sinks = (demo.client.list(requests::list_sinks(ORG)).await)
         .and_then(|sinks| sinks.decode())
         .map_err(|source| DevError::Step { step: "list the sinks", source })?;
     let sink = match sinks.iter().find(|sink| sink.sink_type["File"]["name"] == SINK) {
@@ -122,18 +117,18 @@ async fn sink(demo: &mut Demo) -> Result<(), DevError> {
                 .await?
         }
     };
-    if sink.spec.name.is_none() {
+    if sink.name.is_none() {
         name_sink(demo, &sink.sink_id, "Files").await?;
     }
     demo.sink_id = sink.sink_id;
     server_sinks(demo, &sinks).await
 }
 
-fn create_sink(sink_type: SinkType, start: Start) -> Request<SinkResource> {
+fn create_sink(sink_type: SinkType, start: Start) -> Request<SinkView> {
     let mut spec = SinkSpec::default();
     spec.sink_type = Some(sink_type);
     spec.start = Some(start);
-    requests::specs::create_sink(ORG, &spec)
+    requests::create_sink(ORG, &spec)
 }
 
 /// Names a sink in a separate request, so that a rejection affects only the name. A cluster from an older run
@@ -141,7 +136,7 @@ fn create_sink(sink_type: SinkType, start: Start) -> Request<SinkResource> {
 async fn name_sink(demo: &mut Demo, id: &str, name: &str) -> Result<(), DevError> {
     let mut patch = SinkSpec::default();
     patch.name = Some(name.into());
-    match step(demo, "name a sink", requests::specs::update_sink(ORG, id, &patch)).await {
+    match step(demo, "name a sink", requests::update_sink(ORG, id, &patch)).await {
         Err(DevError::Step {
             source: rejection @ Error::Problem { status: 400..500, .. }, ..
         }) => {
@@ -154,7 +149,7 @@ async fn name_sink(demo: &mut Demo, id: &str, name: &str) -> Result<(), DevError
 
 /// Creates a sink for each configured server, starting with a snapshot of all documents. Deletes such sinks
 /// from earlier runs, because their servers may be gone.
-async fn server_sinks(demo: &mut Demo, earlier: &[SinkResource]) -> Result<(), DevError> {
+async fn server_sinks(demo: &mut Demo, earlier: &[SinkView]) -> Result<(), DevError> {
     let marker = format!("\"{SERVER_SINK_NAME}\"");
     for sink in earlier.iter().filter(|sink| sink.sink_type.to_string().contains(&marker)) {
         let delete = requests::delete_sink(ORG, &sink.sink_id);

@@ -10,20 +10,29 @@ use utoipa::ToSchema;
 use crate::TierName;
 
 /// The outcome of an enrollment, in the single-node gateway's form.
+// The variants have structs of their own, because openapi-python-client drops those whose fields are inline.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub enum AuditDecision {
     /// The device got a certificate.
-    Approved {
-        /// The tier that the certificate grants.
-        tier: TierName,
-        /// The permissions, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8 (administer).
-        permissions: u32,
-    },
+    Approved(AuditDecisionApproved),
     /// The device got no certificate.
-    Denied {
-        /// The error code, or the reason that the single-node gateway recorded.
-        reason: String,
-    },
+    Denied(AuditDecisionDenied),
+}
+
+/// The device got a certificate.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct AuditDecisionApproved {
+    /// The tier that the certificate grants.
+    pub tier: TierName,
+    /// The permissions, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8 (administer).
+    pub permissions: u32,
+}
+
+/// The device got no certificate.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct AuditDecisionDenied {
+    /// The error code, or the reason that the single-node gateway recorded.
+    pub reason: String,
 }
 
 /// Returns the formation that an entry's target belongs to.
@@ -67,7 +76,7 @@ pub(super) fn decision(entry: &AuditEntry) -> Option<AuditDecision> {
     }
     if entry.result != "done" {
         let reason = entry.detail("denied").unwrap_or(&entry.result);
-        return Some(AuditDecision::Denied { reason: reason.to_owned() });
+        return Some(AuditDecision::Denied(AuditDecisionDenied { reason: reason.to_owned() }));
     }
     let tier = match entry.detail("tier")?.to_ascii_lowercase().as_str() {
         "authority" => TierName::Authority,
@@ -81,5 +90,5 @@ pub(super) fn decision(entry: &AuditEntry) -> Option<AuditDecision> {
         let bits = [("relay", 1), ("emergency", 2), ("enroll", 4), ("admin", 8)];
         bits.into_iter().filter(|(name, _)| listed.contains(name)).map(|(_, bit)| bit).sum()
     });
-    Some(AuditDecision::Approved { tier, permissions })
+    Some(AuditDecision::Approved(AuditDecisionApproved { tier, permissions }))
 }

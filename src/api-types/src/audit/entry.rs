@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::ToSchema;
 
-pub use super::enrollment::AuditDecision;
+pub use super::enrollment::{AuditDecision, AuditDecisionApproved, AuditDecisionDenied};
 use super::enrollment::{app_id, decision, identity};
 
 /// An entry of an audit chain. `hash` = SHA-256(previous hash ‖ CBOR of the entry's content).
@@ -29,6 +29,7 @@ pub struct AuditEntryView {
     /// The caller that the entry is attributed to.
     pub actor: ActorView,
     /// The requested action in snake_case, such as `create_organization`.
+    #[schema(schema_with = crate::known_words::action)]
     pub action: String,
     /// The numeric code of the action, which is used to compute the entry's hash.
     pub action_number: u8,

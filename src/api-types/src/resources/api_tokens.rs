@@ -13,6 +13,7 @@ pub struct ApiTokenBody {
     /// The token's name in the audit log; unique in the organization.
     pub name: String,
     /// The role name, as listed by `GET /access/roles`.
+    #[schema(schema_with = crate::known_words::role)]
     pub role: String,
     /// The organization in which the role applies; omit it for a platform role.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -36,6 +36,7 @@ pub struct ChainStatusView {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct AuditActionView {
     /// The action's name, as in an audit entry's `action`.
+    #[schema(schema_with = crate::known_words::action)]
     pub action: String,
     /// The number that represents the action when an entry's hash is computed.
     pub number: u8,

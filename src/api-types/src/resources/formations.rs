@@ -1,12 +1,13 @@
 //! API types for formations and their credentials.
 
-use peat_gateway_state::record::{EnrollmentPolicy, EnrollmentSettings, MeshAccess};
+use peat_gateway_state::record::{
+    EnrollmentPolicy, EnrollmentSettings, Formation, FormationStatus, MeshAccess,
+};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::is_default;
 use super::secrets::redacted_debug;
-use crate::SecretText;
 
 /// The enrollment policy, which determines what a device needs to enroll.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -91,6 +92,33 @@ pub struct FormationView {
     /// Unix time in ms at which this revision was written; null for a revision from before cluster
     /// version 7.
     pub changed_at: Option<u64>,
+}
+
+impl FormationView {
+    /// Describes a formation, without the port, addresses and warnings, which depend on the node's configuration.
+    pub fn new(formation: Formation) -> Self {
+        Self {
+            org_id: formation.org_id.as_str().to_owned(),
+            app_id: formation.app_id.as_str().to_owned(),
+            enrollment_policy: formation.enrollment_policy.into(),
+            status: match formation.status {
+                FormationStatus::Active => Status::Active,
+                FormationStatus::Suspended => Status::Suspended,
+            },
+            enrollment: formation.enrollment_settings().into(),
+            shared_port: formation.uses_shared_port(),
+            mesh_id: formation.mesh_id,
+            static_peers: formation.static_peers,
+            mesh_port: None,
+            mesh_addresses: Vec::new(),
+            warnings: Vec::new(),
+            documents: formation.documents,
+            created_at: formation.created_at,
+            revision: formation.revision,
+            changed_at: formation.changed.as_ref().map(|changed| changed.at),
+            changed_by: formation.changed.map(|changed| changed.by),
+        }
+    }
 }
 
 /// The devices from which the gateway accepts changes. A key with a revoked certificate is always rejected.
@@ -179,63 +207,6 @@ pub struct EnrollmentBody {
     /// most 90 days from now. 0 turns it off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unsigned_until: Option<u64>,
-}
-
-/// A new formation. The gateway generates its root of trust unless one is provided.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct FormationBody {
-    /// The formation's ID: 1 to 128 letters, digits, `_` and `-`, beginning with a letter or digit.
-    pub app_id: String,
-    /// Determines what a device needs to enroll.
-    #[serde(default)]
-    pub enrollment_policy: Policy,
-    /// Mesh nodes to dial: `host:port`, or `name@host:port` if the endpoint ID is derived from the
-    /// node's name. At most 64.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub static_peers: Vec<String>,
-    /// The settings for certificates. By default a certificate is valid for 30 days and comes with
-    /// the formation secret.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub enrollment: Option<EnrollmentBody>,
-    /// The genesis of an existing mesh, in base64: either plaintext, or encrypted in the single-node
-    /// gateway's storage format (`PENV` version 1) with a key that this node has. The mesh name must equal
-    /// `app_id`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, write_only)]
-    pub genesis: Option<SecretText>,
-    /// The base64 key of an existing peat-node mesh (`PEAT_NODE_SHARED_KEY`), instead of `genesis`.
-    /// `mesh_access` then defaults to `secret`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, write_only)]
-    pub shared_key: Option<SecretText>,
-    /// With `shared_key`: the devices' app ID (`PEAT_NODE_APP_ID`), if it differs from `app_id`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub device_app_id: Option<String>,
-    /// Use the port that formations share, `PEAT_MESH_SHARED_PORT`, instead of a dedicated one. Every device then
-    /// needs a certificate: `mesh_access` must be `certified`, which becomes the default, and `static_peers` must
-    /// be empty. Can't be changed later.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub shared_port: bool,
-}
-
-/// Changes to a formation. Omitted fields keep their values.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct FormationPatch {
-    /// Determines what a device needs to enroll.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub enrollment_policy: Option<Policy>,
-    /// Replaces the list of mesh nodes that the gateway dials: `host:port` or `name@host:port`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub static_peers: Option<Vec<String>>,
-    /// The settings for certificates issued after this change.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub enrollment: Option<EnrollmentBody>,
-    /// Confirms that a new `mesh_access` may disconnect devices. Without it, such a change fails with
-    /// `confirmation_required`.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub disconnect_devices: bool,
 }
 
 /// The gateway's public identity in a formation's mesh.

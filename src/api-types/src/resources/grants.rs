@@ -8,6 +8,7 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct GrantView {
     /// The role name, as listed by `GET /access/roles`.
+    #[schema(schema_with = crate::known_words::role)]
     pub role: String,
     /// The organization in which the role applies; null for the whole platform.
     pub org_id: Option<String>,

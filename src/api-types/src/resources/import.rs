@@ -159,20 +159,29 @@ pub struct ImportedAuditEntry {
 }
 
 /// What the old gateway decided about an enrollment.
+// The variants have structs of their own, because openapi-python-client drops those whose fields are inline.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub enum ImportedDecision {
     /// The device was admitted.
-    Approved {
-        /// The device's tier.
-        tier: TierName,
-        /// The device's permissions, as recorded.
-        permissions: u32,
-    },
+    Approved(ImportedDecisionApproved),
     /// The device was denied.
-    Denied {
-        /// Why the device was denied.
-        reason: String,
-    },
+    Denied(ImportedDecisionDenied),
+}
+
+/// The device was admitted.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ImportedDecisionApproved {
+    /// The device's tier.
+    pub tier: TierName,
+    /// The device's permissions, as recorded.
+    pub permissions: u32,
+}
+
+/// The device was denied.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ImportedDecisionDenied {
+    /// Why the device was denied.
+    pub reason: String,
 }
 
 /// Maximum total size in bytes of the texts of an [`ImportedAuditEntry`].
@@ -182,8 +191,8 @@ impl ImportedAuditEntry {
     /// Returns the total size of the entry's texts, in bytes.
     pub fn text_bytes(&self) -> usize {
         let reason = match &self.decision {
-            ImportedDecision::Approved { .. } => 0,
-            ImportedDecision::Denied { reason } => reason.len(),
+            ImportedDecision::Approved(_) => 0,
+            ImportedDecision::Denied(denied) => denied.reason.len(),
         };
         self.audit_id.len() + self.app_id.len() + self.idp_id.len() + self.subject.len() + reason
     }

@@ -115,7 +115,10 @@ pub use crate::identity::rules::RuleCondition;
 pub use crate::identity::saml::Settings as SamlSettings;
 pub use crate::identity::{Claims, DeviceCode, Finding};
 
-pub use crate::audit::entry::{ActorView, AuditDecision, AuditDetailView, AuditEntryView};
+pub use crate::audit::entry::{
+    ActorView, AuditDecision, AuditDecisionApproved, AuditDecisionDenied, AuditDetailView,
+    AuditEntryView,
+};
 pub use crate::audit::export::ExportFormat;
 
 /// Returns whether a request can omit a field because it has its default value.

@@ -10,6 +10,7 @@ use crate::{GrantView, HeldGrantView, StampView};
 #[expect(missing_docs, reason = "a doc comment on a field would change the schema")]
 pub struct AccessRoleView {
     /// The name used to grant the role.
+    #[schema(schema_with = crate::known_words::role)]
     pub role: String,
     pub scope: RoleScope,
     /// The purpose of the role.
@@ -57,6 +58,7 @@ pub enum SubjectKind {
 pub struct BindingBody {
     pub subject: BindingSubject,
     /// The role name, as listed by `GET /access/roles`.
+    #[schema(schema_with = crate::known_words::role)]
     pub role: String,
     /// The organization in which the role applies; omit it for a platform role.
     #[serde(skip_serializing_if = "Option::is_none")]

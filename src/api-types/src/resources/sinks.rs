@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_state::record::{DeliveryOrder, SinkFilter, SinkStart};
+use peat_gateway_state::record::{DeliveryOrder, Sink, SinkFilter, SinkStart};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::secrets::redacted_debug;
-use crate::{EventKindView, PayloadView, RedactedFields, SinkType};
+use crate::{EventKindView, PayloadView, RedactedFields, SinkOptions, SinkSettings, SinkType};
 
 /// Selects the events that a sink receives. An empty list matches everything.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -139,83 +139,6 @@ impl From<Start> for SinkStart {
     }
 }
 
-/// A new sink.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct SinkBody {
-    /// A human-readable name: at most 128 bytes, unique in the organization.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub name: Option<String>,
-    /// The kind of destination, with its settings.
-    pub sink_type: SinkType,
-    /// Selects the events that the sink receives.
-    #[serde(default)]
-    pub filter: Filter,
-    /// The position at which delivery starts.
-    #[serde(default)]
-    pub start: Start,
-    /// The credentials that the sink uses to authenticate to its destination.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub credentials: Option<Credentials>,
-    /// Whether an event that the sink rejected blocks later events of the same document. Default:
-    /// `strict`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub order: Option<OrderView>,
-    /// The number of failed attempts after which an event is dead-lettered. Default: 16, provided that
-    /// other events were delivered.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub attempts_max: Option<u32>,
-    /// Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper. Default: true
-    /// since cluster version 8.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub unwrap_value: Option<bool>,
-    /// How events describe their documents. Default: `patches`. `state` requires strict order and cluster
-    /// version 8.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub payload: Option<PayloadView>,
-    /// The fields to drop or hash. Requires `unwrap_value` and cluster version 8.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub redact: Option<RedactedFields>,
-}
-
-/// Changes to a sink. Omitted fields keep their values.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct SinkPatch {
-    /// A new name; an empty string removes the name.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub name: Option<String>,
-    /// Whether events are delivered.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub enabled: Option<bool>,
-    /// New settings for the destination. Its kind can't be changed. Changing the server requires
-    /// sending `credentials` again.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub sink_type: Option<SinkType>,
-    /// A new filter, which applies to subsequent deliveries.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub filter: Option<Filter>,
-    /// Replaces all of the sink's credentials, except that an omitted `signing_secret` or `hash_key` is kept.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub credentials: Option<Credentials>,
-    /// Whether an event that the sink rejected blocks later events of the same document.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub order: Option<OrderView>,
-    /// The number of failed attempts after which an event is dead-lettered; 0 restores the default.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub attempts_max: Option<u32>,
-    /// Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper. Requires
-    /// cluster version 8.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub unwrap_value: Option<bool>,
-    /// How subsequent events describe their documents. `state` requires strict order and cluster version 8.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub payload: Option<PayloadView>,
-    /// Replaces both lists of redacted fields; `{}` ends redaction.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub redact: Option<RedactedFields>,
-}
-
 /// A sink: a destination for an organization's events. Credentials are never returned.
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct SinkView {
@@ -250,6 +173,9 @@ pub struct SinkView {
     /// The fields that are dropped or hashed; absent if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redact: Option<RedactedFields>,
+    /// Further settings; absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub options: Option<SinkOptions>,
     /// Whether events are delivered. A disabled sink holds its events in the journal.
     pub enabled: bool,
     /// Unix time in ms at which the sink was created.
@@ -269,6 +195,34 @@ pub struct SinkView {
     pub initial_documents: Option<u64>,
 }
 
+impl SinkView {
+    /// Describes a sink, without a signing secret. `sink_type` is the API's form of its destination.
+    pub fn new(sink: Sink, sink_type: Value) -> Self {
+        let options = SinkOptions::read(&sink.sink_type).unwrap_or_default();
+        Self {
+            name: sink.name,
+            sink_id: sink.sink_id.as_str().to_owned(),
+            org_id: sink.org_id.as_str().to_owned(),
+            sink_type,
+            destination_kind: SinkSettings::kind_of(&sink.sink_type),
+            filter: sink.filter.into(),
+            order: sink.order.unwrap_or_default().into(),
+            attempts_max: sink.attempts_max,
+            unwrap_value: sink.unwrap_value == Some(true),
+            payload: sink.payload.unwrap_or_default().into(),
+            redact: sink.redaction.map(RedactedFields::from),
+            options: Some(options).filter(|set| *set != SinkOptions::default()),
+            enabled: sink.enabled,
+            created_at: sink.created_at,
+            revision: sink.revision,
+            changed_at: sink.changed.as_ref().map(|changed| changed.at),
+            changed_by: sink.changed.map(|changed| changed.by),
+            signing_secret: None,
+            initial_documents: None,
+        }
+    }
+}
+
 redacted_debug!(SinkView {
     name,
     sink_id,
@@ -281,6 +235,7 @@ redacted_debug!(SinkView {
     unwrap_value,
     payload,
     redact,
+    options,
     enabled,
     created_at,
     revision,

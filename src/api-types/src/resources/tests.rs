@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::{FormationSpec, SinkSpec};
 
 const SECRET: &str = "hunter2";
 
@@ -165,14 +166,14 @@ fn requests_omit_the_fields_that_are_not_set() {
     round_trip::<Choice>(&empty);
     round_trip::<Credentials>(&empty);
     round_trip::<DenialBody>(&empty);
-    round_trip::<FormationPatch>(&empty);
+    round_trip::<FormationSpec>(&empty);
     round_trip::<OrganizationPatch>(&empty);
     round_trip::<ProviderBody>(&empty);
     round_trip::<QuotasPatch>(&empty);
     round_trip::<Removal>(&empty);
     round_trip::<RevocationBody>(&empty);
     round_trip::<SettingsPatch>(&empty);
-    round_trip::<SinkPatch>(&empty);
+    round_trip::<SinkSpec>(&empty);
     round_trip::<UpgradeOrder>(&empty);
     round_trip::<CertificateBody>(&json!({ "node_id": "a", "public_key": "ab", "tier": "Edge" }));
     round_trip::<RedriveBody>(&json!({ "which": { "all": true } }));
@@ -180,9 +181,9 @@ fn requests_omit_the_fields_that_are_not_set() {
 
 #[test]
 fn patches_keep_the_values_that_reset_a_field() {
-    round_trip::<SinkPatch>(&json!({ "name": "", "attempts_max": 0, "unwrap_value": false }));
-    round_trip::<SinkPatch>(&json!({ "payload": "patches", "redact": { "drop": [], "hash": [] } }));
-    round_trip::<FormationPatch>(
+    round_trip::<SinkSpec>(&json!({ "name": "", "attempts_max": 0, "unwrap_value": false }));
+    round_trip::<SinkSpec>(&json!({ "payload": "patches", "redact": { "drop": [], "hash": [] } }));
+    round_trip::<FormationSpec>(
         &json!({ "static_peers": [], "enrollment": { "certificate_validity_ms": 0 } }),
     );
     round_trip::<SettingsPatch>(&json!({ "journal_retention_ms": 0 }));
@@ -216,7 +217,7 @@ fn debug_output_of_requests_hides_secrets() {
     assert_redacted::<RenewBody>(
         json!({ "certificate": "00", "timestamp_ms": 1, "signature": SECRET }),
     );
-    assert_redacted::<FormationBody>(
+    assert_redacted::<FormationSpec>(
         json!({ "app_id": "alpha", "genesis": SECRET, "shared_key": SECRET }),
     );
     assert_redacted::<ProviderBody>(json!({ "client_secret": SECRET }));
@@ -226,7 +227,7 @@ fn debug_output_of_requests_hides_secrets() {
     assert_redacted::<SimulationBody>(
         json!({ "app_id": "alpha", "token": SECRET, "assertion": SECRET }),
     );
-    assert_redacted::<SinkPatch>(
+    assert_redacted::<SinkSpec>(
         json!({ "credentials": { "password": SECRET, "headers": { "x-key": SECRET } } }),
     );
 }

@@ -4,14 +4,16 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::is_default;
-use crate::{SinkBody, SinkType};
+use crate::schemas::SinkBody;
+use crate::{SinkSpec, SinkType};
 
 /// A sink to validate.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[expect(missing_docs, reason = "a doc comment on a field would change the schema")]
 pub struct SinkValidationBody {
-    pub sink: SinkBody,
+    #[schema(value_type = SinkBody)]
+    pub sink: SinkSpec,
     /// Skips the destination's settings and the credentials, as an update does if it changes neither.
     #[serde(default, skip_serializing_if = "is_default")]
     pub keep_destination: bool,

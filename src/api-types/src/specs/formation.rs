@@ -1,11 +1,11 @@
 //! The settings of a formation.
 
-use peat_gateway_state::record::{EnrollmentSettings, Formation, FormationStatus, MeshAccess};
+use peat_gateway_state::record::EnrollmentSettings;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{FieldRule, Spec, rules};
-use crate::{Access, EnrollmentBody, Policy, SecretText, Status};
+use crate::{Access, EnrollmentBody, FormationView, Policy, SecretText, Status};
 
 /// The settings of a formation. The gateway generates the root of trust of a new one.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -22,42 +22,45 @@ pub struct FormationSpec {
     /// Whether the gateway observes the mesh. Default: `active`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<Status>,
-    /// Devices to dial: `host:port` or `name@host:port`.
+    /// Devices to dial: `host:port`, or `name@host:port` if the endpoint ID is derived from the name. At most 64.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub static_peers: Option<Vec<String>>,
     /// The settings for certificates and mesh access.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enrollment: Option<EnrollmentBody>,
-    /// Whether the formation uses `PEAT_MESH_SHARED_PORT`. Can't be changed later.
+    /// Whether the formation uses `PEAT_MESH_SHARED_PORT`. Every device then needs a certificate: `mesh_access` must be
+    /// `certified`, which becomes the default, and `static_peers` must be empty. Can't be changed later.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shared_port: Option<bool>,
     /// The formation's own UDP port. A new formation gets the lowest free port, so `apply` creates formations in the
     /// order of this field, and warns if one has another port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mesh_port: Option<u16>,
-    /// The genesis of an existing mesh, in base64.
+    /// The genesis of an existing mesh, in base64: either plaintext, or encrypted in the single-node gateway's storage
+    /// format (`PENV` version 1) with a key that this node has. The mesh name must equal `app_id`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, write_only)]
     pub genesis: Option<SecretText>,
-    /// The base64 key of an existing peat-node mesh, instead of `genesis`.
+    /// The base64 key of an existing peat-node mesh (`PEAT_NODE_SHARED_KEY`), instead of `genesis`. `mesh_access` then
+    /// defaults to `secret`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, write_only)]
     pub shared_key: Option<SecretText>,
-    /// With `shared_key`: the devices' app ID, if it differs from `app_id`.
+    /// With `shared_key`: the devices' app ID (`PEAT_NODE_APP_ID`), if it differs from `app_id`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub device_app_id: Option<String>,
-    /// Confirms that a new `mesh_access` may disconnect devices.
+    /// Confirms that a new `mesh_access` may disconnect devices. Without it, such a change fails with
+    /// `confirmation_required`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disconnect_devices: Option<bool>,
 }
 
 impl Spec for FormationSpec {
     const RULES: &'static [FieldRule<Self>] = rules! {
-        app_id: [Create, File, Response], required: [Create, File];
+        app_id: [Create, File], required: [Create, File];
         // Suspending and resuming are operations of their own.
-        status: [File, Response];
-        shared_port: [Create, File, Response];
-        // A response has it beside the spec.
+        status: [File];
+        shared_port: [Create, File];
         mesh_port: [File];
         genesis: [Create];
         shared_key: [Create];
@@ -84,81 +87,28 @@ impl Spec for FormationSpec {
     }
 }
 
-impl From<&Formation> for FormationSpec {
-    fn from(formation: &Formation) -> Self {
-        let enrollment = formation.enrollment_settings();
+/// Returns the stored settings.
+impl From<&FormationView> for FormationSpec {
+    fn from(formation: &FormationView) -> Self {
+        let enrollment = formation.enrollment;
         Self {
-            app_id: Some(formation.app_id.as_str().to_owned()),
-            enrollment_policy: Some(formation.enrollment_policy.into()),
-            status: Some(match formation.status {
-                FormationStatus::Active => Status::Active,
-                FormationStatus::Suspended => Status::Suspended,
-            }),
+            app_id: Some(formation.app_id.clone()),
+            enrollment_policy: Some(formation.enrollment_policy),
+            status: Some(formation.status),
             static_peers: Some(formation.static_peers.clone()),
             enrollment: Some(EnrollmentBody {
                 certificate_validity_ms: Some(enrollment.certificate_validity_ms),
                 shares_secret: Some(enrollment.shares_secret),
-                mesh_access: Some(enrollment.mesh_access.unwrap_or(MeshAccess::Automatic).into()),
-                adopts_certificates: enrollment.adopts().then_some(true),
+                mesh_access: Some(enrollment.mesh_access),
+                adopts_certificates: enrollment.adopts_certificates.then_some(true),
                 unsigned_until: enrollment.unsigned_until,
             }),
-            shared_port: Some(formation.uses_shared_port()),
-            ..Self::default()
+            shared_port: Some(formation.shared_port),
+            mesh_port: formation.mesh_port.filter(|_| !formation.shared_port),
+            genesis: None,
+            shared_key: None,
+            device_app_id: None,
+            disconnect_devices: None,
         }
-    }
-}
-
-/// A stored formation. Its JSON is that of [`crate::FormationView`], plus the settings that were added after that
-/// type.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct FormationResource {
-    /// The organization that owns the formation.
-    pub org_id: String,
-    /// The formation's ID and settings.
-    #[serde(flatten)]
-    pub spec: FormationSpec,
-    /// The mesh's ID: 8 uppercase hexadecimal digits, unique in the cluster.
-    pub mesh_id: String,
-    /// The UDP port on which the leader listens for this mesh, if it is known.
-    pub mesh_port: Option<u16>,
-    /// The addresses at which devices reach the gateway in this mesh, as `host:port`; empty if unknown.
-    pub mesh_addresses: Vec<String>,
-    /// The limits that keep devices from reaching this formation, each with its remedy.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
-    /// The number of documents in the formation, including deleted ones.
-    pub documents: u32,
-    /// Unix time in ms at which the formation was created.
-    pub created_at: u64,
-    /// The formation's revision, also sent as `ETag`, for `If-Match`.
-    pub revision: u64,
-    /// The principal that wrote this revision, if it was recorded.
-    pub changed_by: Option<String>,
-    /// Unix time in ms at which this revision was written, if it was recorded.
-    pub changed_at: Option<u64>,
-}
-
-impl FormationResource {
-    /// Describes a formation, without the port, addresses and warnings, which depend on the node's configuration.
-    pub fn new(formation: Formation) -> Self {
-        Self {
-            spec: FormationSpec::from(&formation),
-            org_id: formation.org_id.as_str().to_owned(),
-            mesh_id: formation.mesh_id,
-            mesh_port: None,
-            mesh_addresses: Vec::new(),
-            warnings: Vec::new(),
-            documents: formation.documents,
-            created_at: formation.created_at,
-            revision: formation.revision,
-            changed_at: formation.changed.as_ref().map(|changed| changed.at),
-            changed_by: formation.changed.map(|changed| changed.by),
-        }
-    }
-
-    /// Returns the formation's ID.
-    pub fn app_id(&self) -> &str {
-        self.spec.app_id.as_deref().unwrap_or_default()
     }
 }

@@ -1,18 +1,21 @@
-//! The settings of sinks and formations, each as one type that requests, responses, the service layer and the files
-//! of `peat-gateway apply` share. Unlike the released request and response types, a spec can gain fields.
+//! The settings of sinks and formations, each as one type that requests, the service layer and the files of
+//! `peat-gateway apply` share.
 //!
 //! Every field of a spec is optional. [`Spec::RULES`] lists the few that are required or not allowed in some usage.
 
 mod formation;
+pub mod schemas;
 mod sink;
 
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use thiserror::Error;
 use utoipa::ToSchema;
+use utoipa::openapi::RefOr;
+use utoipa::openapi::schema::{Object, Schema, SchemaType};
 
-pub use formation::{FormationResource, FormationSpec};
-pub use sink::{SinkResource, SinkSpec, SinkValidation};
+pub use formation::FormationSpec;
+pub use sink::SinkSpec;
 
 /// What a spec describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,8 +27,6 @@ pub enum SpecUsage {
     Update,
     /// A resource in a file of `peat-gateway apply`.
     File,
-    /// A stored resource.
-    Response,
 }
 
 /// The usages in which a field of a spec may or must be set. A field without a rule is optional in all of them.
@@ -60,7 +61,7 @@ impl MisplacedField {
             }
             SpecUsage::Create => format!("`{field}` can't be set on a new resource; remove it"),
             SpecUsage::Update => format!("`{field}` can't be set by an update; remove it"),
-            SpecUsage::File | SpecUsage::Response => {
+            SpecUsage::File => {
                 format!("`{field}` is only valid in an API request; remove it")
             }
         }
@@ -97,15 +98,17 @@ pub trait Spec: Serialize + ToSchema + Sized + 'static {
     }
 
     /// Returns the JSON Schema of the spec in one usage.
-    fn schema_for(usage: SpecUsage) -> Value {
-        let mut schema = json!(Self::schema());
-        let required = Self::RULES.iter().filter(|rule| rule.required.contains(&usage));
-        schema["required"] = required.clone().map(|rule| rule.name).collect();
-        for rule in required {
-            forbid_null(&mut schema["properties"][rule.name]);
-        }
-        if let Some(properties) = schema["properties"].as_object_mut() {
-            retain_allowed::<Self>(properties, usage);
+    fn schema_for(usage: SpecUsage) -> Object {
+        let RefOr::T(Schema::Object(mut schema)) = Self::schema() else {
+            unreachable!("a spec is a struct")
+        };
+        for rule in Self::RULES {
+            if !rule.allowed.contains(&usage) {
+                schema.properties.remove(rule.name);
+            } else if rule.required.contains(&usage) {
+                schema.required.push(rule.name.to_owned());
+                schema.properties.get_mut(rule.name).into_iter().for_each(forbid_null);
+            }
         }
         schema
     }
@@ -114,23 +117,23 @@ pub trait Spec: Serialize + ToSchema + Sized + 'static {
     fn fields_for(&self, usage: SpecUsage) -> Map<String, Value> {
         let Value::Object(mut fields) = json!(self) else { return Map::new() };
         fields.retain(|_, value| !value.is_null());
-        retain_allowed::<Self>(&mut fields, usage);
+        for rule in Self::RULES.iter().filter(|rule| !rule.allowed.contains(&usage)) {
+            fields.remove(rule.name);
+        }
         fields
     }
 }
 
 /// Turns the schema of an `Option` into that of its value.
-fn forbid_null(field: &mut Value) {
-    if let Some(value) = field.pointer_mut("/oneOf/0") {
-        *field = value.take();
-    } else if let Some(value) = field.pointer_mut("/type/0") {
-        field["type"] = value.take();
-    }
-}
-
-fn retain_allowed<S: Spec>(fields: &mut Map<String, Value>, usage: SpecUsage) {
-    for rule in S::RULES.iter().filter(|rule| !rule.allowed.contains(&usage)) {
-        fields.remove(rule.name);
+fn forbid_null(field: &mut RefOr<Schema>) {
+    match field {
+        RefOr::T(Schema::OneOf(alternatives)) => *field = alternatives.items.swap_remove(0),
+        RefOr::T(Schema::Object(object)) => {
+            if let SchemaType::Array(types) = &mut object.schema_type {
+                object.schema_type = SchemaType::Type(types.swap_remove(0));
+            }
+        }
+        _ => {}
     }
 }
 

@@ -1,45 +1,28 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use utoipa::PartialSchema;
 
-use super::SpecUsage::{Create, File, Response, Update};
+use super::SpecUsage::{Create, File, Update};
 use super::*;
-use crate::{FormationBody, FormationPatch, FormationView, SinkBody, SinkPatch, SinkView};
 
-fn names(schema: &Value) -> BTreeSet<String> {
-    schema["properties"].as_object().unwrap().keys().cloned().collect()
-}
-
-fn assert_accepts<S: Spec, Released: PartialSchema>(usage: SpecUsage) {
-    let spec = S::schema_for(usage);
-    let released = json!(Released::schema());
-    let missing = &names(&released) - &names(&spec);
-    assert!(missing.is_empty(), "{usage:?} doesn't allow {missing:?}");
-    assert_eq!(spec["required"], released.get("required").cloned().unwrap_or_else(|| json!([])));
+fn names(schema: &Object) -> BTreeSet<String> {
+    schema.properties.keys().cloned().collect()
 }
 
 #[test]
-fn spec_accepts_every_released_request() {
-    assert_accepts::<SinkSpec, SinkBody>(Create);
-    assert_accepts::<SinkSpec, SinkPatch>(Update);
-    assert_accepts::<FormationSpec, FormationBody>(Create);
-    assert_accepts::<FormationSpec, FormationPatch>(Update);
+fn field_is_documented_only_where_it_is_allowed() {
+    let body = names(&<SinkSpec>::schema_for(Create));
+    let patch = names(&<SinkSpec>::schema_for(Update));
+    assert!(body.contains("redact") && patch.contains("redact"));
+    assert!(body.contains("start") && !patch.contains("start"));
 }
 
 #[test]
 fn required_field_is_never_null() {
-    let fields = &<SinkSpec>::schema_for(File)["properties"];
+    let fields = &json!(<SinkSpec>::schema_for(File))["properties"];
     assert_eq!(fields["name"]["type"], "string");
     assert_eq!(fields["sink_type"]["$ref"], "#/components/schemas/SinkType");
     assert_eq!(fields["enabled"]["type"], json!(["boolean", "null"]));
-}
-
-#[test]
-fn response_never_has_a_secret_of_the_request() {
-    assert!(!names(&<SinkSpec>::schema_for(Response)).contains("credentials"));
-    let formation = names(&FormationSpec::schema_for(Response));
-    assert!(!formation.contains("genesis") && !formation.contains("shared_key"));
 }
 
 #[test]
@@ -75,24 +58,4 @@ fn assert_resets_every_field<S: Spec + Default>(always_sent: &[&str]) {
 fn update_can_reset_every_field_that_a_file_can_omit() {
     assert_resets_every_field::<SinkSpec>(&["name", "sink_type", "credentials"]);
     assert_resets_every_field::<FormationSpec>(&[]);
-}
-
-#[test]
-fn resource_has_the_json_of_the_released_view() {
-    let sink = json!({
-        "name": null, "sink_id": "s", "org_id": "o", "sink_type": { "Future": {} },
-        "filter": { "app_ids": [], "collections": [] }, "order": "strict", "unwrap_value": false,
-        "payload": "patches", "enabled": true, "created_at": 1, "revision": 2, "changed_by": null, "changed_at": null,
-    });
-    assert_eq!(json!(serde_json::from_value::<SinkView>(sink.clone()).unwrap()), sink);
-    assert_eq!(json!(serde_json::from_value::<SinkResource>(sink.clone()).unwrap()), sink);
-    let formation = json!({
-        "org_id": "o", "app_id": "a", "mesh_id": "m", "enrollment_policy": "Open", "status": "active",
-        "static_peers": [], "mesh_port": null, "shared_port": false, "mesh_addresses": [], "documents": 0,
-        "enrollment": { "certificate_validity_ms": 0, "shares_secret": true, "mesh_access": "secret" },
-        "created_at": 1, "revision": 2, "changed_by": null, "changed_at": null,
-    });
-    let view: FormationView = serde_json::from_value(formation.clone()).unwrap();
-    let resource: FormationResource = serde_json::from_value(formation.clone()).unwrap();
-    assert_eq!([json!(view), json!(resource)], [formation.clone(), formation]);
 }

@@ -45,8 +45,8 @@ struct EntryPath {
     number: u64,
 }
 
-/// Returns the names of the actions that this build supports, for the OpenAPI document.
-pub(super) fn action_names() -> Vec<String> {
+/// Returns the names of the actions that this build supports.
+fn action_names() -> Vec<String> {
     actions().map(|(_, action)| action_name(action)).collect()
 }
 

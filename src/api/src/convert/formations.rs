@@ -1,16 +1,16 @@
 //! Conversions for formations.
 
-use peat_gateway_api_types::{CredentialsView, FormationResource};
+use peat_gateway_api_types::{CredentialsView, FormationView};
 use peat_gateway_control::Service;
 use peat_gateway_control::formations::MeshCredentials;
 use peat_gateway_state::record::Formation;
 
 /// Describes a formation with the addresses at which its devices reach the gateway.
-pub(crate) fn formation_view(formation: Formation, service: &Service) -> FormationResource {
+pub(crate) fn formation_view(formation: Formation, service: &Service) -> FormationView {
     let port = service.formations.port_of(&formation);
     let addresses = service.formations.addresses_of(&formation);
     let warnings = service.completeness.warnings(&formation);
-    let mut resource = FormationResource::new(formation);
+    let mut resource = FormationView::new(formation);
     resource.mesh_port = port;
     resource.mesh_addresses = addresses;
     resource.warnings = warnings;

@@ -1,9 +1,9 @@
 //! What each listing can search, filter and sort. `docs/reference/api.md` has the same table.
 
 use peat_gateway_api_types::{
-    ApiTokenView, BindingView, DevicePresenceView, DeviceView, FormationResource, FormationSummary,
-    InboxEntry, LinkView, OpenSessionView, OrganizationView, PeerView, RevocationView,
-    SinkResource, SummaryView, TokenView, natural_key,
+    ApiTokenView, BindingView, DevicePresenceView, DeviceView, FormationSummary, FormationView,
+    InboxEntry, LinkView, OpenSessionView, OrganizationView, PeerView, RevocationView, SinkView,
+    SummaryView, TokenView, natural_key,
 };
 use peat_gateway_host::clock::unix_ms;
 use serde::Serialize;
@@ -59,23 +59,23 @@ impl Row for OrganizationView {
     }
 }
 
-impl Row for FormationResource {
+impl Row for FormationView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field::new("app_id", &[], |row| text(row.app_id())),
-        Field::new("status", STATUSES, |row| word(row.spec.status)),
+        Field::new("app_id", &[], |row| text(&row.app_id)),
+        Field::new("status", STATUSES, |row| word(row.status)),
         Field::new("enrollment_policy", &["open", "controlled", "strict"], |row| {
-            word(row.spec.enrollment_policy)
+            word(row.enrollment_policy)
         }),
         Field::new("documents", &[], |row| Number(row.documents.into())),
         Field::new("created_at", &[], |row| Number(row.created_at)),
     ];
 
     fn id(&self) -> String {
-        self.app_id().to_owned()
+        self.app_id.clone()
     }
 
     fn texts(&self) -> Vec<&str> {
-        vec![self.app_id()]
+        vec![&self.app_id]
     }
 }
 
@@ -99,7 +99,7 @@ impl Row for FormationSummary {
 
 /// A sink with its backlog, which can be sorted by but is not part of the response.
 pub(crate) struct SinkRow {
-    pub(crate) sink: SinkResource,
+    pub(crate) sink: SinkView,
     /// The sink's own or derived name.
     pub(crate) name: String,
     pub(crate) lag: u64,
@@ -109,8 +109,8 @@ pub(crate) struct SinkRow {
 impl Row for SinkRow {
     const FIELDS: &'static [Field<Self>] = &[
         Field::new("sink_id", &[], |row| generated_id(&row.sink.sink_id)),
-        Field::new("name", &[], |row| text(row.sink.spec.name.as_deref().unwrap_or_default())),
-        Field::new("enabled", BOOLEANS, |row| word(row.sink.spec.enabled)),
+        Field::new("name", &[], |row| text(row.sink.name.as_deref().unwrap_or_default())),
+        Field::new("enabled", BOOLEANS, |row| word(row.sink.enabled)),
         Field::new("created_at", &[], |row| Number(row.sink.created_at)),
         Field::new("lag", &[], |row| Number(row.lag)),
         Field::new("dead_letters", &[], |row| Number(row.dead_letters)),
@@ -121,8 +121,8 @@ impl Row for SinkRow {
     }
 
     fn texts(&self) -> Vec<&str> {
-        let SinkResource { destination_kind, spec, sink_id, .. } = &self.sink;
-        let id = if spec.name.is_none() { sink_id.as_str() } else { "" };
+        let SinkView { destination_kind, name, sink_id, .. } = &self.sink;
+        let id = if name.is_none() { sink_id.as_str() } else { "" };
         vec![self.name.as_str(), id, destination_kind]
     }
 }

@@ -2,9 +2,10 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::query::DeliveryQuery;
+use peat_gateway_api_types::schemas::SinkPatch;
 use peat_gateway_api_types::{
-    BackfillBody, DeliveryExplanation, RecentEvents, RepairDecision, SinkCoverage, SinkPatch,
-    SinkSpec, SinkUpdatePreview,
+    BackfillBody, DeliveryExplanation, RecentEvents, RepairDecision, SinkCoverage, SinkSpec,
+    SinkUpdatePreview,
 };
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;

@@ -1,9 +1,10 @@
 //! Delivery to a sink: status, attempts, test events, seeks and verification.
 
 use axum::extract::State;
+use peat_gateway_api_types::schemas::SinkBody;
 use peat_gateway_api_types::{
-    AttemptView, CursorView, JobView, SeekBody, SinkBody, SinkResource, SinkSpec, SinkStatus,
-    SinkValidation, SinkValidationBody, SinkValidationView, SinkView, VerifySinkBody,
+    AttemptView, CursorView, JobView, SeekBody, SinkSpec, SinkStatus, SinkValidationBody,
+    SinkValidationView, SinkView, VerifySinkBody,
 };
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -129,9 +130,9 @@ async fn test_new_sink(
 async fn validate_sink(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    request: WriteRequest<Body<SinkValidation>>,
+    request: WriteRequest<Body<SinkValidationBody>>,
 ) -> HandlerResult<SinkValidationView> {
-    let Body(SinkValidation { sink, keep_destination, .. }) = request.body;
+    let Body(SinkValidationBody { sink, keep_destination }) = request.body;
     let reply =
         api.service.sinks.validate_spec(&request.call, &org, sink, keep_destination).await?;
     Ok(ApiResponse::of(reply, |sink_type| SinkValidationView { sink_type }))
@@ -150,7 +151,7 @@ async fn seek_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
     request: WriteRequest<Body<SeekBody>>,
-) -> HandlerResult<SinkResource> {
+) -> HandlerResult<SinkView> {
     let WriteRequest { call, body: Body(SeekBody { to }), expected_revision } = request;
     let seek = seek(to);
     let reply = api.service.sinks.seek(&call, (&org, &sink), expected_revision, seek).await?;

@@ -8,9 +8,8 @@ use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::derived_names::sink_name;
 use peat_gateway_api_types::query::{DryRunQuery, ListQuery, PageQuery};
-use peat_gateway_api_types::{
-    CredentialNames, DeletionPreview, SinkBody, SinkPatch, SinkResource, SinkSpec, SinkView,
-};
+use peat_gateway_api_types::schemas::{SinkBody, SinkPatch};
+use peat_gateway_api_types::{CredentialNames, DeletionPreview, SinkSpec, SinkView};
 use peat_gateway_control::Reply;
 use peat_gateway_control::organizations::removal::Part;
 use peat_gateway_control::requests::scope::Scope;
@@ -38,13 +37,13 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .merge(dead_letters::routes())
 }
 
-fn respond(reply: Reply<WrittenSink>) -> ApiResponse<SinkResource> {
+fn respond(reply: Reply<WrittenSink>) -> ApiResponse<SinkView> {
     let revision = reply.value.sink.revision;
     let shows_secret = reply.value.signing_secret.is_some();
     let response =
         ApiResponse::of(reply, |WrittenSink { sink, signing_secret, initial_documents }| {
             let mut view = sink_view(sink);
-            view.signing_secret = signing_secret;
+            view.signing_secret = signing_secret.map(|secret| secret.expose().to_owned());
             view.initial_documents = initial_documents;
             view
         })
@@ -65,7 +64,7 @@ async fn list_sinks(
     Ids(org): Ids<String>,
     uri: Uri,
     request: ReadRequest<(PageQuery, ListQuery)>,
-) -> HandlerResult<Vec<SinkResource>> {
+) -> HandlerResult<Vec<SinkView>> {
     let (page, list) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
     if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
@@ -79,7 +78,7 @@ async fn list_sinks(
             let sink = sink_view(sink);
             let (lag, dead_letters) =
                 flows.get(&sink.sink_id).map_or((0, 0), |flow| (flow.behind, flow.dead_letters));
-            let name = sink_name(sink.spec.name.as_deref(), &sink.sink_id);
+            let name = sink_name(sink.name.as_deref(), &sink.sink_id);
             SinkRow { sink, name, lag, dead_letters }
         });
         return Ok(rows.await?.map(|rows| rows.into_iter().map(|row| row.sink).collect()));
@@ -106,7 +105,7 @@ async fn create_sink(
     State(api): State<Api>,
     Ids(org): Ids<String>,
     request: WriteRequest<Body<SinkSpec>>,
-) -> HandlerResult<SinkResource> {
+) -> HandlerResult<SinkView> {
     let Body(spec) = request.body;
     let reply = api.service.sinks.create(&request.call, &org, spec).await?;
     let location = format!("/orgs/{org}/sinks/{}", reply.value.sink.sink_id);
@@ -124,7 +123,7 @@ async fn get_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
     request: ReadRequest<()>,
-) -> HandlerResult<SinkResource> {
+) -> HandlerResult<SinkView> {
     let reply = api.service.sinks.get(&request.call, &org, &sink).await?;
     let revision = reply.value.revision;
     Ok(ApiResponse::of(reply, sink_view).tagged(revision))
@@ -142,7 +141,7 @@ async fn update_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
     request: WriteRequest<Body<SinkSpec>>,
-) -> HandlerResult<SinkResource> {
+) -> HandlerResult<SinkView> {
     let WriteRequest { call, body: Body(spec), expected_revision } = request;
     let sinks = &api.service.sinks;
     Ok(respond(sinks.update(&call, (&org, &sink), expected_revision, spec).await?))
@@ -175,7 +174,7 @@ async fn pause_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
     request: WriteRequest<Empty>,
-) -> HandlerResult<SinkResource> {
+) -> HandlerResult<SinkView> {
     set_enabled(&api, &org, &sink, request, false).await
 }
 
@@ -191,7 +190,7 @@ async fn resume_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
     request: WriteRequest<Empty>,
-) -> HandlerResult<SinkResource> {
+) -> HandlerResult<SinkView> {
     set_enabled(&api, &org, &sink, request, true).await
 }
 
@@ -201,7 +200,7 @@ async fn set_enabled(
     sink: &str,
     request: WriteRequest<Empty>,
     enabled: bool,
-) -> HandlerResult<SinkResource> {
+) -> HandlerResult<SinkView> {
     let WriteRequest { call, expected_revision, .. } = request;
     let mut spec = SinkSpec::default();
     spec.enabled = Some(enabled);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_api_types::query::AffectedDevicesQuery;
-use peat_gateway_api_types::{QuotasPatch, SessionView, SinkValidation};
+use peat_gateway_api_types::{QuotasPatch, SessionView, SinkValidationBody};
 use peat_gateway_client::{Client, Error, requests};
 use peat_gateway_state::record::{BINDINGS_MAX, PROVIDERS_MAX, RULES_MAX};
 use serde_json::json;
@@ -236,8 +236,9 @@ async fn validate(
         Spec::Sink(sink) => {
             let keep_destination = !change.touches_destination() && !change.secrets.sends();
             let check = |keep_destination| {
-                let body = SinkValidation::new(sink_body(change, sink, secrets), keep_destination);
-                client.call(requests::specs::validate_sink(org_id, &body))
+                let body =
+                    SinkValidationBody { sink: sink_body(change, sink, secrets), keep_destination };
+                client.call(requests::validate_sink(org_id, &body))
             };
             let stored = match check(keep_destination).await {
                 // The sink is validated as a new one, which lacks the credentials that it keeps.

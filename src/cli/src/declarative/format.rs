@@ -191,8 +191,8 @@ pub(super) fn schema() -> String {
     let mut referenced = Vec::new();
     Document::schemas(&mut referenced);
     let mut definitions = json!(referenced.into_iter().collect::<BTreeMap<_, _>>());
-    definitions["Formation"] = FormationSpec::schema_for(SpecUsage::File);
-    definitions["Sink"] = Sink::schema_for(SpecUsage::File);
+    definitions["Formation"] = json!(FormationSpec::schema_for(SpecUsage::File));
+    definitions["Sink"] = json!(Sink::schema_for(SpecUsage::File));
     // The API's `Credentials` provides the names, but a file holds references instead of values.
     let credentials = definitions["Credentials"]["properties"].as_object_mut();
     for field in credentials.into_iter().flat_map(|fields| fields.values_mut()) {

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use peat_gateway_api_types::derived_names::sink_name;
 use peat_gateway_api_types::query::OwnerQuery;
 use peat_gateway_api_types::{
-    BindingView, FormationResource, OrganizationView, ProviderKind, ProviderView, RuleBody,
-    RuleView, SinkResource, Spec as _,
+    BindingView, FormationSpec, FormationView, OrganizationView, ProviderKind, ProviderView,
+    RuleBody, RuleView, SinkSpec, SinkView, Spec as _,
 };
 use peat_gateway_client::{Client, Request, Response, requests};
 use reqwest::Method;
@@ -155,7 +155,7 @@ impl Live {
                 }
             }
             Kind::Formation => {
-                for view in self.pages(client, requests::specs::list_formations(org)).await? {
+                for view in self.pages(client, requests::list_formations(org)).await? {
                     self.add_formation(view);
                 }
             }
@@ -164,10 +164,8 @@ impl Live {
                     files.resources.is_empty()
                         || files.get(&Key::new(owner, scope.1, app)).is_some()
                 };
-                for formation in
-                    client.list(requests::specs::list_formations(org)).await?.decode()?
-                {
-                    let app_id = formation.app_id().to_owned();
+                for formation in client.list(requests::list_formations(org)).await?.decode()? {
+                    let app_id = formation.app_id;
                     if !is_wanted(&app_id) {
                         continue;
                     }
@@ -203,7 +201,7 @@ impl Live {
                 views.into_iter().for_each(|view| self.add_rule(view, files));
             }
             Kind::Sink => {
-                for view in self.pages(client, requests::specs::list_sinks(org)).await? {
+                for view in self.pages(client, requests::list_sinks(org)).await? {
                     let names = client.call(requests::get_credential_names(org, &view.sink_id));
                     self.add_sink(view, names.await?.fields)?;
                 }
@@ -235,11 +233,11 @@ impl Live {
         let mut formations = Vec::new();
         let mut sinks = Vec::new();
         if let Some(org) = org {
-            for one in client.list(requests::specs::list_formations(org)).await?.decode()? {
-                formations.push(Some((one.app_id().to_owned(), one.app_id().to_owned())));
+            for one in client.list(requests::list_formations(org)).await?.decode()? {
+                formations.push(Some((one.app_id.clone(), one.app_id)));
             }
-            for one in client.list(requests::specs::list_sinks(org)).await?.decode()? {
-                sinks.push(Some((sink_name(one.spec.name.as_deref(), &one.sink_id), one.sink_id)));
+            for one in client.list(requests::list_sinks(org)).await?.decode()? {
+                sinks.push(Some((sink_name(one.name.as_deref(), &one.sink_id), one.sink_id)));
             }
         }
         for declaration in DECLARATIONS.iter().filter(|one| one.exists_in(org)) {
@@ -327,13 +325,15 @@ impl Live {
         Ok(())
     }
 
-    fn add_formation(&mut self, mut view: FormationResource) {
-        view.spec.normalize();
-        if view.spec.shared_port.is_none() {
-            view.spec.mesh_port = view.mesh_port;
-        }
-        let id = view.app_id().to_owned();
-        self.add(Some(view.org_id), Spec::Formation(Box::new(view.spec)), id, Some(view.revision));
+    fn add_formation(&mut self, view: FormationView) {
+        let mut spec = FormationSpec::from(&view);
+        spec.normalize();
+        self.add(
+            Some(view.org_id),
+            Spec::Formation(Box::new(spec)),
+            view.app_id,
+            Some(view.revision),
+        );
     }
 
     fn add_provider(&mut self, view: ProviderView) -> Result<(), Failure> {
@@ -384,16 +384,14 @@ impl Live {
         self.add(Some(view.org_id), Spec::Rule(Box::new(rule)), view.rule_id, revision);
     }
 
-    fn add_sink(&mut self, view: SinkResource, credentials: Vec<String>) -> Result<(), Failure> {
+    fn add_sink(&mut self, view: SinkView, credentials: Vec<String>) -> Result<(), Failure> {
         // `apply` stores a derived name when it next writes the sink.
-        let name = sink_name(view.spec.name.as_deref(), &view.sink_id);
+        let name = sink_name(view.name.as_deref(), &view.sink_id);
         let references = exported_credentials(Some(&view.org_id), "sink", &name, credentials);
         let references = Some(references).filter(|references| !references.is_empty());
-        let mut sink = view.spec.with_credentials(references);
+        let mut sink = SinkSpec::from(&view).with_credentials(references);
         sink.sink_type = convert(&name, view.sink_type)?;
         sink.name = Some(name);
-        // A gateway that doesn't report this setting doesn't have it.
-        sink.unwrap_value.get_or_insert(false);
         sink.normalize();
         self.add(Some(view.org_id), Spec::Sink(Box::new(sink)), view.sink_id, Some(view.revision));
         Ok(())

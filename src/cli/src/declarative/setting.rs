@@ -227,13 +227,10 @@ impl Setting {
         let is_of_sink = matches!(self.declaration.owner, Owner::Sink);
         let Some(org) = org.filter(|_| is_of_sink) else { return Ok(self.of.clone()) };
         let Some(name) = &self.of else { return Ok(None) };
-        let sinks = client.list(requests::specs::list_sinks(org)).await?.decode()?;
+        let sinks = client.list(requests::list_sinks(org)).await?.decode()?;
         let found = sinks.into_iter().find(|sink| {
-            peat_gateway_api_types::derived_names::sink_name(
-                sink.spec.name.as_deref(),
-                &sink.sink_id,
-            )
-            .eq_ignore_ascii_case(name)
+            peat_gateway_api_types::derived_names::sink_name(sink.name.as_deref(), &sink.sink_id)
+                .eq_ignore_ascii_case(name)
         });
         Ok(Some(found.map_or_else(|| name.clone(), |sink| sink.sink_id)))
     }

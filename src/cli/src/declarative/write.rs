@@ -8,7 +8,7 @@ use peat_gateway_api_types::{
     NewOrganization, OrganizationPatch, ProviderBody, SeekBody, SeekPosition, SinkSpec, Spec as _,
     SpecUsage, Start, Status, TwoPersonRule,
 };
-use peat_gateway_client::requests::{self, specs};
+use peat_gateway_client::requests;
 use peat_gateway_client::{Client, Error, Request};
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
@@ -218,7 +218,7 @@ impl Writer<'_> {
         if is_new {
             let body = spec_of(formation.fields_for(SpecUsage::Create));
             let created =
-                Box::pin(self.client.call(specs::create_formation(self.org, &body))).await?;
+                Box::pin(self.client.call(requests::create_formation(self.org, &body))).await?;
             mismatch = ports::mismatch(formation.mesh_port, created.mesh_port);
         } else if self.change.fields.iter().any(|one| one.field != "status") {
             let mut patch = changes(self.change, formation);
@@ -227,11 +227,11 @@ impl Writer<'_> {
             if self.change.touches("enrollment.unsigned_until") {
                 patch.enrollment.get_or_insert_default().unsigned_until.get_or_insert(0);
             }
-            self.send(specs::update_formation(self.org, &app_id, &patch)).await?;
+            self.send(requests::update_formation(self.org, &app_id, &patch)).await?;
         }
         let request = match self.changed("status", &formation.status).flatten() {
-            Some(Status::Suspended) => specs::suspend_formation(self.org, app_id),
-            Some(Status::Active) if !is_new => specs::resume_formation(self.org, app_id),
+            Some(Status::Suspended) => requests::suspend_formation(self.org, app_id),
+            Some(Status::Active) if !is_new => requests::resume_formation(self.org, app_id),
             _ => return Ok(mismatch),
         };
         self.client.send(request).await.map(|_| mismatch)
@@ -276,7 +276,7 @@ impl Writer<'_> {
         let Some(stored) = self.change.stored() else {
             let mut body = sink_body(self.change, sink, secrets);
             if sink.enabled == Some(true) {
-                return self.send(specs::create_sink(self.org, &body)).await;
+                return self.send(requests::create_sink(self.org, &body)).await;
             }
             // A new sink runs, so it gets its start only once it is paused.
             let to = match body.start.replace(Start::Now).unwrap_or_default() {
@@ -284,16 +284,16 @@ impl Writer<'_> {
                 Start::Earliest => Some(SeekPosition::Beginning),
                 Start::Snapshot => Some(SeekPosition::Snapshot),
             };
-            let id = self.client.call(specs::create_sink(self.org, &body)).await?.sink_id;
+            let id = self.client.call(requests::create_sink(self.org, &body)).await?.sink_id;
             self.send(requests::pause_sink(self.org, &id)).await?;
             return match to {
-                Some(to) => self.send(specs::seek_sink(self.org, id, &SeekBody { to })).await,
+                Some(to) => self.send(requests::seek_sink(self.org, id, &SeekBody { to })).await,
                 None => Ok(()),
             };
         };
         let mut patch = sink_patch(self.change, sink);
         patch.credentials = secrets.credentials();
-        let request = specs::update_sink(self.org, &stored.id, &patch);
+        let request = requests::update_sink(self.org, &stored.id, &patch);
         self.send(request).await
     }
 }

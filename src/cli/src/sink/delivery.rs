@@ -109,7 +109,7 @@ pub(super) async fn test(context: &Context, org: &str, sink: &str) -> Result<(),
 
 /// Sends a test event to a sink that isn't saved yet. Fails if the event isn't delivered.
 pub(super) async fn test_new(context: &Context, org: &str, sink: &SinkSpec) -> Result<(), Failure> {
-    check_delivered(&context.client.call(requests::specs::test_new_sink(org, sink)).await?)
+    check_delivered(&context.client.call(requests::test_new_sink(org, sink)).await?)
 }
 
 fn check_delivered(attempt: &AttemptView) -> Result<(), Failure> {

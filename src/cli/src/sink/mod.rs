@@ -14,7 +14,7 @@ mod verify;
 use clap::builder::TypedValueParser;
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::{CredentialNames, SeekBody, SeekPosition, SinkSpec, SinkView, Start};
-use peat_gateway_client::requests::{self, specs};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
 use peat_gateway_config::duration::seconds_within;
 use serde_json::Value;
@@ -292,7 +292,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .or_else(|| position.sequence.map(SeekPosition::Sequence))
                 .or_else(|| position.time.map(SeekPosition::TimeMs))
                 .expect("clap requires one position");
-            specs::seek_sink(org, target.sink, &SeekBody { to }).if_match(target.if_match)
+            requests::seek_sink(org, target.sink, &SeekBody { to }).if_match(target.if_match)
         }
         Verb::Delete { target, dry_run } => {
             let request = requests::delete_sink(org, target.sink).if_match(target.if_match);
@@ -309,7 +309,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             if test {
                 delivery::test_new(&context, org, &spec).await?;
             }
-            let request = |spec: &SinkSpec| specs::create_sink(org, spec);
+            let request = |spec: &SinkSpec| requests::create_sink(org, spec);
             let created = redaction::send_confirmed(&context, spec, warnings, request).await?;
             if let Some(count) = field!(SinkView: initial_documents).decode(&created).flatten() {
                 eprintln!(
@@ -319,12 +319,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             return print(&context, created);
         }
         Verb::Get { sink } => {
-            print(&context, context.client.send(specs::get_sink(org, &sink)).await?.into_json())?;
+            print(
+                &context,
+                context.client.send(requests::get_sink(org, &sink)).await?.into_json(),
+            )?;
             return crate::declarative::show::sink_settings(&context, org, &sink).await;
         }
         Verb::Update(update) => return update::run(&context, org, *update).await,
-        Verb::Pause(target) => specs::pause_sink(org, target.sink).if_match(target.if_match),
-        Verb::Resume(target) => specs::resume_sink(org, target.sink).if_match(target.if_match),
+        Verb::Pause(target) => requests::pause_sink(org, target.sink).if_match(target.if_match),
+        Verb::Resume(target) => requests::resume_sink(org, target.sink).if_match(target.if_match),
     };
     print(&context, context.client.send(request).await?.into_json())
 }

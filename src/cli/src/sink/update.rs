@@ -2,7 +2,7 @@
 
 use clap::Args;
 use peat_gateway_api_types::{SinkSpec, SinkUpdatePreview, SinkView};
-use peat_gateway_client::requests::{self, specs};
+use peat_gateway_client::requests;
 use peat_gateway_client::{Client, Error};
 use peat_gateway_config::Process;
 
@@ -46,7 +46,7 @@ pub(super) async fn run(context: &Context, org: &str, update: Update) -> Result<
     let sentences: Vec<String> =
         found.warnings.iter().map(|warning| format!("the update {warning}")).collect();
     warnings.print_and_confirm(&sentences)?;
-    let request = |patch: &SinkSpec| specs::update_sink(org, &sink, patch).if_match(if_match);
+    let request = |patch: &SinkSpec| requests::update_sink(org, &sink, patch).if_match(if_match);
     print(context, send_confirmed(context, patch, warnings, request).await?)?;
     match found.backfill_reason {
         Some(reason) => {
@@ -64,5 +64,7 @@ pub(crate) async fn preview(
     sink: &str,
     patch: &SinkSpec,
 ) -> Result<SinkUpdatePreview, Error> {
-    client.call(specs::preview_sink_update(org, sink, &patch.clone().with_credentials(None))).await
+    client
+        .call(requests::preview_sink_update(org, sink, &patch.clone().with_credentials(None)))
+        .await
 }

@@ -76,6 +76,11 @@ fn every_operation_of_the_openapi_document_has_a_function_with_its_types() {
             // A file is added with `Request::file`.
             let bodies = bodies.filter(|(media_type, _)| *media_type != "application/octet-stream");
             let body: String = bodies.map(|(_, body)| rust_type(&body["schema"])).collect();
+            let body = match body.as_str() {
+                "FormationBody" | "FormationPatch" => "FormationSpec",
+                "SinkBody" | "SinkPatch" => "SinkSpec",
+                other => other,
+            };
             let method = method.to_uppercase();
             let response = response_type(&operation["responses"]);
             documented.insert(format!("{name}{ids:?} {method} {path} {body} => {response}"));
@@ -84,22 +89,7 @@ fn every_operation_of_the_openapi_document_has_a_function_with_its_types() {
     let describe = |Operation { name, ids, method, path, body, response }: &Operation| {
         format!("{name}{ids:?} {method} {path} {body} => {response}")
     };
-    // A released function keeps its types, so the documented ones may be those of its namesake in `specs`.
-    let declaration = |operation: &Operation| {
-        let namesake =
-            requests::specs::ALL.iter().find(|one| one.name == operation.name).map(describe);
-        namesake.filter(|text| documented.contains(text)).unwrap_or_else(|| describe(operation))
-    };
-    let declared: BTreeSet<_> = requests::ALL.iter().map(declaration).collect();
+    let declared: BTreeSet<_> = requests::ALL.iter().map(describe).collect();
     let differences: Vec<_> = documented.symmetric_difference(&declared).collect();
     assert!(differences.is_empty(), "{differences:#?}");
-}
-
-#[test]
-fn operation_with_specs_has_the_route_of_its_namesake() {
-    let route = |one: &Operation| (one.name, one.ids, one.method, one.path);
-    let routes: Vec<_> = requests::ALL.iter().map(route).collect();
-    for operation in requests::specs::ALL {
-        assert!(routes.contains(&route(operation)), "{}", operation.name);
-    }
 }

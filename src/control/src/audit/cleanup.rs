@@ -53,8 +53,7 @@ async fn step(
         }
         let before = removable(work, chain.clone()).await?;
         if before.entries > 0 {
-            work.propose(Command::TrimAudit(TrimAudit::new(work.fence, chain.clone())))
-                .await?;
+            work.propose(Command::TrimAudit(TrimAudit::new(work.fence, chain.clone()))).await?;
         }
         // A trim stops at an entry that doesn't verify.
         let after = removable(work, chain.clone()).await?;

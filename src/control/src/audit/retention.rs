@@ -51,7 +51,7 @@ impl Audit {
             }
         }
         let command = Command::SetAuditRetention(SetAuditRetention::new(org.clone(), max_age_ms));
-        let index = self.store.propose(call, command.into()).await?.index;
+        let index = self.store.propose(call, command).await?.index;
         Ok(Reply {
             value: view(self.store.read_since(index).await?.reader(), org.as_ref())?,
             index,

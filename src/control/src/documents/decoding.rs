@@ -133,8 +133,7 @@ impl Documents {
             sealed = Some(SealedSecret { envelope, record_version: 1 });
         }
         let command = SetApplicationKey::new((scope.org.clone(), scope.app.clone()), sealed);
-        let index =
-            self.store.propose(call, Command::SetApplicationKey(command)).await?.index;
+        let index = self.store.propose(call, Command::SetApplicationKey(command)).await?.index;
         self.try_key(self.store.read_since(index).await?, scope).await
     }
 

@@ -133,8 +133,7 @@ impl Documents {
     ) -> Result<Reply<DocumentStatus>, Error> {
         let scope = FormationRef::new(command.org_id.clone(), command.app_id.clone());
         let key = command.document.clone();
-        let index =
-            self.store.propose(call, Command::ChangeDocument(command)).await?.index;
+        let index = self.store.propose(call, Command::ChangeDocument(command)).await?.index;
         Ok(Reply {
             value: status(self.store.read_since(index).await?.reader(), call, &scope, &key)?,
             index,

@@ -75,7 +75,7 @@ impl Enrollment {
             reason: found.reason,
         };
         let command = Command::Relearn(Relearn::new((org.clone(), app.clone()), revocation));
-        let envelope = Envelope::new(self.store.node_actor(), command.into());
+        let envelope = Envelope::new(self.store.node_actor(), command);
         // Every device may hold the revocation, and each rejection by `apply` would stay in the audit log.
         if dry_run(&self.store.read_local().await?, &envelope).is_ok() {
             self.store.propose_envelope(&envelope).await?;

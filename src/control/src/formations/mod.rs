@@ -308,7 +308,7 @@ impl Formations {
             return Err(Error::new(Kind::Conflict, "formation_exists", detail));
         }
         let command = Command::SendDeletions(SendDeletions::new(org, app));
-        Ok(self.store.propose(call, command.into()).await?.map(drop))
+        Ok(self.store.propose(call, command).await?.map(drop))
     }
 
     /// Returns the addresses at which devices reach the gateway in their meshes.

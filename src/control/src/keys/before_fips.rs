@@ -9,7 +9,7 @@ use peat_gateway_keys::{Binding, KeyError, SecretKind};
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::Command;
 use peat_gateway_state::audit::chain_name;
-use peat_gateway_state::command::{ChangeSecuritySettings, };
+use peat_gateway_state::command::ChangeSecuritySettings;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::{GeneratedKey, KeyKind, REQUIRE_FIPS};
 use peat_gateway_state::record::{Formation, Provider, SealedSecret};

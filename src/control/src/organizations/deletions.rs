@@ -4,9 +4,7 @@
 use std::time::{Duration, Instant};
 
 use peat_gateway_leader::LeaderWork;
-use peat_gateway_state::command::{
-    ConfirmStop, ContinueDeletion, ContinueErasure, Command, Fence,
-};
+use peat_gateway_state::command::{Command, ConfirmStop, ContinueDeletion, ContinueErasure, Fence};
 use peat_gateway_state::query::{deleting_organizations, is_held};
 use peat_gateway_state::record::RelocationPhase;
 use peat_gateway_state::{ReadError, Reader, query};
@@ -25,7 +23,7 @@ pub async fn finish_deletions(work: LeaderWork) {
             let fence = work.fence;
             let steps = work.read(move |view| next_steps(view, fence)).await?;
             for step in steps.iter().cloned() {
-                work.propose(step.into()).await?;
+                work.propose(step).await?;
             }
             Ok::<_, Failure>(!steps.is_empty())
         };

@@ -68,7 +68,7 @@ impl Moves {
             return Err(StoredRejection::from(Message::RecoveryLogMissing).render().into());
         }
         let command = Command::MoveOrganization(MoveOrganization::new(org.clone(), step));
-        let index = self.store.propose(call, command.into()).await?.index;
+        let index = self.store.propose(call, command).await?.index;
         let (mut value, release_code) = view(&self.store.read_since(index).await?, &org)?;
         value.release_code = release_code.filter(|_| is_handover);
         Ok(Reply { value, index })

@@ -5,7 +5,7 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_cdc::coverage::{self, Gap};
 use peat_gateway_cdc::{DeliveryHistory, Erased, Reach};
-use peat_gateway_state::command::{ChangeCoverage, CoverageChange, Command};
+use peat_gateway_state::command::{ChangeCoverage, Command, CoverageChange};
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::query::erased_document;
 use peat_gateway_state::record::{
@@ -153,7 +153,7 @@ impl Sinks {
         let sink = sink_id(sink)?;
         let command =
             Command::ChangeCoverage(ChangeCoverage::new(org.clone(), sink.clone(), change));
-        let index = self.store.propose(call, command.into()).await?.index;
+        let index = self.store.propose(call, command).await?.index;
         let snapshot = self.store.read_since(index).await?;
         Ok(Reply {
             value: view(snapshot.reader(), &existing_sink(&snapshot, &org, &sink)?)?,

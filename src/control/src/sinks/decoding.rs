@@ -40,10 +40,6 @@ impl Sinks {
         let (org, sink) = ids;
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let command = SetSinkDecoding::new(org_id(org)?, sink_id(sink)?, decoding);
-        Ok(self
-            .store
-            .propose(call, Command::SetSinkDecoding(command))
-            .await?
-            .map(|_| decoding))
+        Ok(self.store.propose(call, Command::SetSinkDecoding(command)).await?.map(|_| decoding))
     }
 }

@@ -157,7 +157,10 @@ fn dropped_events(
     let is_dropped = |JournaledEvent { sequence, event }: &&JournaledEvent| {
         let passes =
             |filter: &SinkFilter| filter.matches(&event.app_id, &event.document, event.kind);
-        !cursor.covers(*sequence) && !event.is_presence() && passes(&sink.filter) && !passes(filter)
+        !cursor.covers(*sequence)
+            && event.kind != EventKind::Presence
+            && passes(&sink.filter)
+            && !passes(filter)
     };
     let count = events.iter().filter(is_dropped).count();
     let is_exact = after + events.len() as u64 >= bounds.last;

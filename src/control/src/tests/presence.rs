@@ -4,9 +4,7 @@ use automerge::AutoCommit;
 use peat_gateway_api_types::{FormationPresence, PresenceUpdate, RotationBody};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::virtual_clock::VirtualClock;
-use peat_gateway_state::command::{
-    Command, LinkChange, RecordPeers, ReportLinks, ReportPresence,
-};
+use peat_gateway_state::command::{Command, LinkChange, RecordPeers, ReportLinks, ReportPresence};
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::record::{
     Formation, LinkReport, Peer, PeerLink, SealedSecret, Tier, permission,

@@ -44,7 +44,8 @@ pub(super) fn entries(
             }
         }
         let mut is_shortened = shorten(&mut record.subject, TEXT_BYTES_MAX);
-        if let ImportedDecision::Denied { reason } = &mut record.decision {
+        if let ImportedDecision::Denied(denied) = &mut record.decision {
+            let reason = &mut denied.reason;
             is_shortened |= shorten(reason, TEXT_BYTES_MAX);
         }
         if is_shortened {

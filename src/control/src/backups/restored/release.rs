@@ -92,7 +92,7 @@ impl Restore {
             // The key is for the release, which would otherwise look like a retry of this.
             let call = Call { idempotency: None, ..call.clone() };
             let command = Command::ChangeRecovery(ChangeRecovery::Override);
-            self.store.propose(&call, command.into()).await?;
+            self.store.propose(&call, command).await?;
         }
         Ok(())
     }

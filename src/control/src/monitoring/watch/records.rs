@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use peat_gateway_api_types::{FormationSpec, SinkSpec, Spec, SpecUsage};
+use peat_gateway_api_types::{FormationSpec, FormationView, SinkSpec, SinkView, Spec, SpecUsage};
 use peat_gateway_state::ids::AppId;
 use peat_gateway_state::query::record;
 use peat_gateway_state::record::{
     EnrollmentToken, Formation, LastChange, Organization, OrganizationRow, Sink,
 };
 use peat_gateway_state::{ReadError, Reader, Space};
+use serde_json::Value;
 
 use super::ChangedPath;
 
@@ -104,7 +105,8 @@ impl EditableRecord for Formation {
 
     fn differences(&self, old: &Self) -> Vec<String> {
         let others = flagged([("documents", self.documents != old.documents)]);
-        [settings::<FormationSpec>(old.into(), self.into()), others].concat()
+        let spec = |formation: &Self| FormationSpec::from(&FormationView::new(formation.clone()));
+        [settings(spec(old), spec(self)), others].concat()
     }
 }
 
@@ -122,13 +124,14 @@ impl EditableRecord for Sink {
             ("sink_type", self.sink_type != old.sink_type),
             ("credentials", self.credentials_set_at != old.credentials_set_at),
         ]);
-        [settings::<SinkSpec>(old.into(), self.into()), others].concat()
+        let spec = |sink: &Self| SinkSpec::from(&SinkView::new(sink.clone(), Value::Null));
+        [settings(spec(old), spec(self)), others].concat()
     }
 }
 
 /// Returns the names of the settings that differ.
 fn settings<S: Spec>(old: S, new: S) -> Vec<String> {
-    let [old, new] = [old, new].map(|spec| spec.fields_for(SpecUsage::Response));
+    let [old, new] = [old, new].map(|spec| spec.fields_for(SpecUsage::File));
     let names: BTreeSet<_> = old.keys().chain(new.keys()).collect();
     names.into_iter().filter(|name| old.get(*name) != new.get(*name)).cloned().collect()
 }

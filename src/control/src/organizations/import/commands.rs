@@ -1,8 +1,8 @@
 //! Converts imported records to commands, with the same validation as the requests that create such resources.
 
 use peat_gateway_api_types::{
-    IMPORTED_ENTRY_BYTES_MAX, ImportRecord, ImportedAuditEntry, ImportedDecision, ImportedProvider,
-    ImportedRule, ImportedToken, Rights, RuleCondition,
+    IMPORTED_ENTRY_BYTES_MAX, ImportRecord, ImportedAuditEntry, ImportedDecision,
+    ImportedDecisionApproved, ImportedProvider, ImportedRule, ImportedToken, Rights, RuleCondition,
 };
 use peat_gateway_config::Secret;
 use peat_gateway_crypto::sha256;
@@ -147,13 +147,16 @@ pub(super) fn audit_entry(given: ImportedAuditEntry) -> Result<ImportedEntry, Er
     }
     let ImportedAuditEntry { audit_id, timestamp_ms, app_id, idp_id, subject, decision } = given;
     let mut details = vec![AuditDetail::new("idp_id", idp_id)];
-    let approved = matches!(decision, ImportedDecision::Approved { .. });
+    let approved = matches!(decision, ImportedDecision::Approved(_));
     match decision {
-        ImportedDecision::Approved { tier, permissions } => details.extend([
-            AuditDetail::new("tier", json!(tier).as_str().unwrap_or_default().to_lowercase()),
-            AuditDetail::new("permissions", permissions),
-        ]),
-        ImportedDecision::Denied { reason } => details.push(AuditDetail::new("denied", reason)),
+        ImportedDecision::Approved(ImportedDecisionApproved { tier, permissions }) => details
+            .extend([
+                AuditDetail::new("tier", json!(tier).as_str().unwrap_or_default().to_lowercase()),
+                AuditDetail::new("permissions", permissions),
+            ]),
+        ImportedDecision::Denied(denied) => {
+            details.push(AuditDetail::new("denied", &denied.reason))
+        }
     }
     // The formation may have been deleted, and its ID may be reserved here.
     let app_id = AppId::from_trusted(app_id);
