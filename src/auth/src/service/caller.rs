@@ -14,8 +14,7 @@ use peat_gateway_state::record::{
 use peat_gateway_state::rejection::{Message, StoredRejection};
 use peat_gateway_state::{Reader, query};
 
-use crate::service::denial::Denial;
-use crate::service::error::AccessFailure;
+use crate::service::access_failure::{AccessFailure, Denial};
 use crate::service::{Error, Kind, Operation};
 
 /// A session's use is recorded after this fraction of its idle timeout, so it can expire that much early.

@@ -2,26 +2,11 @@
 
 use peat_gateway_state::ids::OrgId;
 
-use crate::service::error::AccessFailure;
+use crate::service::access_failure::{AccessFailure, Denial};
 use crate::service::{Error, Kind};
 
 /// Maximum size in bytes of a name or reason in a denial's audit entry.
 const TEXT_BYTES_MAX: usize = 256;
-
-/// The details of an error that denies access. Never sent to the client.
-#[derive(Clone, Debug, Default)]
-pub struct Denial {
-    /// The organization that the request was aimed at, as the client specified it.
-    pub org: Option<String>,
-    /// The formation that the request was aimed at, as the client specified it.
-    pub app: Option<String>,
-    /// The permission that the caller lacks.
-    pub permission: Option<&'static str>,
-    /// The holder of a rejected credential.
-    pub holder: Option<String>,
-    /// The organization that owns a rejected credential.
-    pub holder_org: Option<OrgId>,
-}
 
 impl Error {
     /// Names the holder of a rejected credential for the audit log. Other errors are returned unchanged.

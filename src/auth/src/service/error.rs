@@ -11,7 +11,7 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::{ReadError, Rejection, RejectionKind};
 use thiserror::Error;
 
-use super::{Denial, NeededApproval};
+use super::access_failure::{AccessFailure, Denial, NeededApproval};
 
 /// The class of an error. A single table in the API maps each kind to a status code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -46,15 +46,6 @@ pub enum Kind {
     UnknownOutcome,
     /// An internal error in the gateway.
     Internal,
-}
-
-/// What stood between a caller and an operation.
-#[derive(Debug)]
-pub enum AccessFailure {
-    /// The caller lacks a permission, or has presented a rejected credential.
-    Denied(Denial),
-    /// The two-person rule demands an approval.
-    Unapproved(NeededApproval),
 }
 
 /// A failed operation, as reported to the client.

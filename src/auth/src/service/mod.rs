@@ -4,6 +4,7 @@
 //!   Call ──► a use case ──► Store ──► review: permission, two-person rule ──► Cluster
 //! ```
 
+pub mod access_failure;
 mod call;
 mod caller;
 pub mod cluster;
@@ -20,15 +21,16 @@ pub mod store;
 
 use peat_gateway_state::operation::Operation;
 
+pub(crate) use access_failure::Denial;
 pub use call::{Call, Page, Reply};
 pub use caller::{
     Caller, HeldGrant, Named, Resource, SignedIn, authorize, has_moved, organization_moved,
     unauthenticated,
 };
-pub use denial::{Denial, printable};
+pub use denial::printable;
 pub use error::{Error, Kind};
 pub use expiry_time::expiry_time;
 pub use provider::{Definition, Protocol};
 pub use review::redaction::{Added, added, exposures};
 pub use review::sinks::{REDIRECTS_PLAINTEXT, earlier_deletion};
-pub use review::{CredentialChanges, NeededApproval, operation_of};
+pub use review::{CredentialChanges, operation_of};

@@ -13,8 +13,8 @@ use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader, query};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use crate::service::access_failure::AccessFailure;
 use crate::service::cluster::{Cluster, PROPOSAL_TIMEOUT, READ_TIMEOUT, Snapshot};
-use crate::service::error::AccessFailure;
 use crate::service::review::{CredentialChanges, authorize_request};
 use crate::service::{Call, Caller, Error, Kind, Reply};
 

@@ -12,22 +12,11 @@ pub(crate) mod sinks;
 use peat_gateway_cluster::Consistency;
 use peat_gateway_state::Reader;
 use peat_gateway_state::description::{Approval, Change, Permission, Request, Target};
-use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::GuardedAction;
 
+use crate::service::access_failure::NeededApproval;
 use crate::service::cluster::{Cluster, READ_TIMEOUT};
 use crate::service::{Caller, Error, Operation, Resource, authorize};
-
-/// An action that needs an approval if its organization has enabled the two-person rule.
-#[derive(Clone, Debug)]
-pub struct NeededApproval {
-    /// The organization whose rule applies; `None` for the platform, which has no rule.
-    pub org_id: Option<OrgId>,
-    /// The action to approve.
-    pub action: GuardedAction,
-    /// Whether `apply` demands the approval by itself, so that the command's origin must not demand it again.
-    pub(crate) is_demanded_by_apply: bool,
-}
 
 /// What a command does to credentials. It carries them encrypted, so only its proposer can tell.
 #[derive(Clone, Copy, Debug)]
