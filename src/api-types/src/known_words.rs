@@ -3,7 +3,7 @@
 use peat_gateway_state::record::Role;
 use utoipa::openapi::schema::{AnyOfBuilder, ObjectBuilder, Schema, Type};
 
-use crate::audit::entry::{action_name, actions};
+use crate::audit::entry::actions;
 
 pub(crate) fn role() -> Schema {
     let names = Role::ALL.iter().map(|role| role.name().to_owned());
@@ -11,7 +11,7 @@ pub(crate) fn role() -> Schema {
 }
 
 pub(crate) fn action() -> Schema {
-    let names = actions().map(|(_, action)| action_name(action));
+    let names = actions().map(|action| action.word().to_owned());
     one_of_or_any(names, "The action in snake_case, such as `create_organization`.")
 }
 

@@ -55,17 +55,14 @@ impl Subject {
         origin: Option<&Origin>,
         reason: Option<String>,
     ) -> Result<Option<Subject>, ReadError> {
-        let (action, name) = match request.audit_in(overlay)? {
-            Audit::Skipped => return Ok(None),
-            Audit::As(action) => (action, None),
-            Audit::Named(action, name) => (action, Some(name)),
-        };
+        let Audit::As(operation) = request.audit_in(overlay)? else { return Ok(None) };
+        let action = operation.stored_under(request.target.org);
         let org = request.target.org.cloned();
         let existed = match &org {
             Some(org) => query::has_organization(overlay, org)?,
             None => false,
         };
-        let details = Draft::of(overlay, command, name, origin, reason)?;
+        let details = Draft::of(overlay, command, operation, origin, reason)?;
         Ok(Some(Subject { action, org, existed, target: request.target.text(overlay)?, details }))
     }
 }

@@ -60,7 +60,7 @@ pub(super) fn trim(work: &mut ApplyContext<'_>, actor: &Actor, command: &TrimAud
     work.rows.put_record(Space::Cluster, OwnedRow::AuditFloor.key(chain), &floor)?;
     let new = NewEntry {
         actor,
-        action: crate::description::of_owner(chain),
+        action: crate::record::AuditAction::SetAuditRetention.stored_under(chain),
         target: &chain_target(chain),
         result: DONE,
         count: 1,

@@ -5,7 +5,6 @@ use super::work::{ApplyContext, Decided, reject};
 use super::{content, enrollment};
 use crate::command::Actor;
 use crate::command::recovery::ChangeRecovery;
-use crate::description::{AuditName, OPERATION_DETAIL};
 use crate::keys::{self, OwnedRow};
 use crate::outcome::Outcome;
 use crate::query;
@@ -81,9 +80,9 @@ fn replay(work: &mut ApplyContext<'_>, record: RecoveryRecord) -> Decided<()> {
 /// Records a forced release in every organization's chain. What the log has is unknown, so any of them may be affected.
 fn audit_in_organizations(work: &mut ApplyContext<'_>, actor: &Actor) -> Decided<()> {
     for organization in query::organizations(&work.rows, None, usize::MAX)? {
-        let action = AuditAction::UpdateSettings;
+        let action = AuditAction::ForceRelease.stored_under(None);
         let new = NewEntry { actor, action, target: "recovery_log", result: DONE, count: 1 };
-        let details = vec![AuditDetail::new(OPERATION_DETAIL, AuditName::ForceRelease.word())];
+        let details = Vec::from_iter(AuditAction::ForceRelease.detail());
         let chain = Some(&organization.org_id);
         audit::append_detailed(&mut work.rows, &work.entry, chain, new, details)?;
     }

@@ -3,11 +3,11 @@
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use super::Approval::{InApply, Never, Reviewed};
-use super::Audit::{As, Named, Skipped};
+use super::Audit::{As, Skipped};
 use super::Effect::{Coordinates, EndsAccess, Grows};
 use super::Permission::{Credential, OfTarget, Role};
 use super::target::{Stored, entry, path};
-use super::{AuditName as Name, Change, Description, Operation, Target, change, client};
+use super::{Change, Description, Operation, Target, change, client};
 use crate::audit_text::AuditTarget;
 use crate::command::{ChangeAccess, ChangeLifecycle};
 use crate::ids::ScopedId;
@@ -41,7 +41,7 @@ pub(super) fn describe(command: &ChangeAccess) -> Description<'_> {
             )
         }
         StoreFetched { name, summary, .. } => {
-            let audit = Named(Action::UpdateProvider, Name::RefreshProviderMetadata);
+            let audit = As(Action::RefreshProviderMetadata);
             client(Grows, audit.on(idp(name).noting(summary)), Credential, Never)
         }
         GrantRole { grantee, grant } => {
@@ -117,7 +117,7 @@ fn describe_lifecycle(command: &ChangeLifecycle) -> Description<'_> {
         }
         // This usually ends only a session. If it also suspends API tokens, `apply` treats it as a revocation.
         Suspend(id) => {
-            let audit = Named(Action::SignOut, Name::SuspendPerson);
+            let audit = As(Action::SuspendPerson);
             client(Coordinates, audit.on(Target::stored(Stored::Session(id))), OfTarget, Never)
         }
         Offboard { provider, name } => {
@@ -125,7 +125,7 @@ fn describe_lifecycle(command: &ChangeLifecycle) -> Description<'_> {
             client(EndsAccess, audit, MANAGES_ACCESS, Never)
         }
         EnableScim { provider, valid_for_ms, .. } => {
-            let audit = Named(Action::ChangeScim, Name::IssueScimToken);
+            let audit = As(Action::IssueScimToken);
             let approval = change(format!(
                 "issue a SCIM token for the provider {provider}, valid for {valid_for_ms} ms"
             ));
@@ -138,7 +138,7 @@ fn describe_lifecycle(command: &ChangeLifecycle) -> Description<'_> {
             )
         }
         DisableScim(provider) => {
-            let audit = Named(Action::ChangeScim, Name::DisableScim);
+            let audit = As(Action::DisableScim);
             // Afterward, the provider's claims decide alone.
             let approval = change(format!("disable SCIM for the provider {provider}"));
             client(EndsAccess, audit.on(idp(provider).noting("off")), MANAGES_PROVIDERS, approval)

@@ -3,13 +3,13 @@
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use super::Approval::{Always, InApply, Never, Reviewed};
-use super::Audit::{As, Named, Skipped};
+use super::Audit::{As, Skipped};
 use super::Effect::{Coordinates, DestroysData, EndsAccess, ExposesData, FreesSpace, Grows};
 use super::Permission::{Credential, OfTarget, Role};
 use super::target::Stored;
 use super::{
-    AuditName as Name, Change, Description, Operation, Proposer, Target, access, change, client,
-    formations, leader, of_owner, platform,
+    Change, Description, Operation, Proposer, Target, access, change, client, formations, leader,
+    platform,
 };
 use crate::audit::chain_name;
 use crate::command::{
@@ -35,7 +35,7 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
             client(effect, audit, Role(Operation::UpdateOrganization), Never)
         }
         SetHistoryRetention(c) => {
-            let audit = Named(Action::UpdateOrganization, Name::SetHistoryRetention);
+            let audit = As(Action::SetHistoryRetention);
             let approval = c.retention.map(GuardedAction::LimitHistory).map_or(Never, InApply);
             let target = Target::organization(&c.org_id);
             client(DestroysData, audit.on(target), Role(Operation::ChangeRetention), approval)
@@ -183,7 +183,7 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
         SetForwarding(c) => {
             let (effect, audit) = match c.settings {
                 Some(_) => (ExposesData, As(Action::ChangeForwarding)),
-                None => (EndsAccess, Named(Action::ChangeForwarding, Name::StopForwarding)),
+                None => (EndsAccess, As(Action::StopForwarding)),
             };
             let target = Target::chain(c.org_id.as_ref());
             let approval = Reviewed(Change::Forwarding(c));
@@ -191,7 +191,7 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
         }
         StartJob(c) => start_job(c),
         CancelJob(c) => {
-            let audit = Named(Action::ChangeJob, Name::CancelJob).on(jobs(c.org_id.as_ref()));
+            let audit = As(Action::CancelJob).on(jobs(c.org_id.as_ref()));
             client(FreesSpace, audit, OfTarget, Never)
         }
         ChangeIngress(c) => change_ingress(c),
@@ -217,11 +217,11 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
         ChangeLinks(c) => formations::change_links(c),
         ChangePresence(c) => formations::change_presence(c),
         ChangeFormationSettings(c) => {
-            let audit = formations::audit(Name::ChangeFormationSettings, &c.org_id, &c.app_id);
+            let audit = formations::audit(Action::ChangeFormationSettings, &c.org_id, &c.app_id);
             client(Grows, audit, Role(Operation::UpdateFormation), Never)
         }
         SetPolicies(c) => {
-            let audit = formations::audit(Name::SetPolicies, &c.org_id, &c.app_id);
+            let audit = formations::audit(Action::SetPolicies, &c.org_id, &c.app_id);
             let approval = Reviewed(Change::Policies(c));
             client(DestroysData, audit, Role(Operation::UpdateFormation), approval)
         }
@@ -231,7 +231,7 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
         ChangeTrust(c) => formations::change_trust(c),
         // The approval to delete the formation has covered its documents.
         SendDeletions(c) => {
-            let audit = Named(Action::DeleteFormation, Name::SendDeletions);
+            let audit = As(Action::SendDeletions);
             let target = Target::formation(&c.org_id, &c.app_id);
             client(Grows, audit.on(target), Role(Operation::DeleteFormation), Never)
         }
@@ -240,7 +240,7 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
         ChangeCoverage(c) => formations::change_coverage(c),
         SetAuditRetention(c) => {
             let owner = c.org_id.as_ref();
-            let audit = Named(of_owner(owner), Name::SetAuditRetention).on(Target::chain(owner));
+            let audit = As(Action::SetAuditRetention).on(Target::chain(owner));
             let approval = Reviewed(Change::AuditRetention(c));
             client(DestroysData, audit, Role(Operation::ForwardAudit), approval)
         }
@@ -249,7 +249,7 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
         MoveOrganization(c) => platform::move_organization(c),
         ChangeClock(c) => platform::change_clock(c),
         ChangeSecuritySettings(_) => {
-            let audit = Named(Action::UpdateSettings, Name::ChangeSecuritySettings);
+            let audit = As(Action::ChangeSecuritySettings);
             let target = Target::new(None, "settings");
             client(Grows, audit.on(target), Role(Operation::UpdateSettings), Never)
         }
@@ -313,12 +313,8 @@ fn update_formation(c: &UpdateFormation) -> Description<'_> {
     } = c;
     let has_more = enrollment_policy.is_some() || static_peers.is_some() || enrollment.is_some();
     let (effect, audit) = match status.filter(|_| !has_more) {
-        Some(FormationStatus::Suspended) => {
-            (EndsAccess, Named(Action::UpdateFormation, Name::SuspendFormation))
-        }
-        Some(FormationStatus::Active) => {
-            (Grows, Named(Action::UpdateFormation, Name::ResumeFormation))
-        }
+        Some(FormationStatus::Suspended) => (EndsAccess, As(Action::SuspendFormation)),
+        Some(FormationStatus::Active) => (Grows, As(Action::ResumeFormation)),
         None => (Grows, As(Action::UpdateFormation)),
     };
     let shares_secret = enrollment.is_some_and(|settings| settings.shares_secret);
@@ -351,9 +347,9 @@ fn update_sink(c: &UpdateSink) -> Description<'_> {
         }
     );
     let (effect, audit, approval) = match c.enabled.filter(|_| only_enables) {
-        Some(false) => (EndsAccess, Named(Action::UpdateSink, Name::PauseSink), Never),
+        Some(false) => (EndsAccess, As(Action::PauseSink), Never),
         // A sink that delivers lets the journal be trimmed.
-        Some(true) => (FreesSpace, Named(Action::UpdateSink, Name::ResumeSink), Never),
+        Some(true) => (FreesSpace, As(Action::ResumeSink), Never),
         None => (ExposesData, As(Action::UpdateSink), Reviewed(Change::Sink(c))),
     };
     client(
@@ -379,12 +375,7 @@ fn start_job(c: &StartJob) -> Description<'_> {
             Never
         }
     };
-    client(
-        Grows,
-        Named(Action::ChangeJob, Name::StartJob).on(jobs(c.owner())),
-        Role(operation),
-        approval,
-    )
+    client(Grows, As(Action::StartJob).on(jobs(c.owner())), Role(operation), approval)
 }
 
 fn change_ingress(

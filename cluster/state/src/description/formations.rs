@@ -3,13 +3,10 @@
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use super::Approval::{Never, Reviewed};
-use super::Audit::Named;
+use super::Audit::As;
 use super::Effect::{DestroysData, EndsAccess, ExposesData, Grows};
 use super::Permission::{Credential, Role};
-use super::{
-    AuditName as Name, AuditedTarget, Change, Description, Operation, Target, change, client,
-    quoted,
-};
+use super::{AuditedTarget, Change, Description, Operation, Target, change, client, quoted};
 use crate::command::{
     ChangeCoverage, ChangeDocument, ChangeLinks, ChangePresence, ChangeTrust, CoverageChange,
     LinkChange, Relearn, Relearned, RotationStart, SetApplicationKey, SetSinkDecoding, TrustChange,
@@ -18,23 +15,24 @@ use crate::ids::{AppId, OrgId};
 use crate::record::{AuditAction as Action, DocumentAction};
 
 /// Returns the audit entry of a change to a formation.
-pub(super) fn audit<'c>(name: Name, org: &'c OrgId, app: &'c AppId) -> AuditedTarget<'c> {
-    Named(Action::UpdateFormation, name).on(Target::formation(org, app))
+pub(super) fn audit<'c>(action: Action, org: &'c OrgId, app: &'c AppId) -> AuditedTarget<'c> {
+    As(action).on(Target::formation(org, app))
 }
 
 pub(super) fn change_links(c: &ChangeLinks) -> Description<'_> {
-    let name = match c.change {
-        LinkChange::SetBudget(_) => Name::SetLinkBudget,
-        LinkChange::Check => Name::CheckDevices,
-        LinkChange::Dismiss => Name::DismissOutstandingDocuments,
+    let action = match c.change {
+        LinkChange::SetBudget(_) => Action::SetLinkBudget,
+        LinkChange::Check => Action::CheckDevices,
+        LinkChange::Dismiss => Action::DismissOutstandingDocuments,
     };
-    let audit = audit(name, &c.org_id, &c.app_id);
+    let audit = audit(action, &c.org_id, &c.app_id);
     client(Grows, audit, Role(Operation::UpdateFormation), Never)
 }
 
 pub(super) fn change_presence(c: &ChangePresence) -> Description<'_> {
-    let name = if c.changes_keys() { Name::ChangeDeviceKeys } else { Name::ChangePresenceSettings };
-    let audit = audit(name, &c.org_id, &c.app_id);
+    let action =
+        if c.changes_keys() { Action::ChangeDeviceKeys } else { Action::ChangePresenceSettings };
+    let audit = audit(action, &c.org_id, &c.app_id);
     client(Grows, audit, Role(Operation::UpdateFormation), Never)
 }
 
@@ -43,13 +41,13 @@ pub(super) fn change_document(c: &ChangeDocument) -> Description<'_> {
     let target = Target::in_formation("document", &c.org_id, &c.app_id, key);
     match &c.action {
         DocumentAction::Erase => {
-            let audit = Named(Action::UpdateFormation, Name::EraseDocument).on(target);
+            let audit = As(Action::EraseDocument).on(target);
             let approval = change(format!("erase the document {} of {}", quoted(key), c.app_id));
             client(DestroysData, audit, Role(Operation::ChangeRetention), approval)
         }
         // Unless the version is withheld, this does no more than any device's next write could.
         DocumentAction::Resolve(heads) => {
-            let audit = Named(Action::UpdateFormation, Name::ResolveDivergence).on(target);
+            let audit = As(Action::ResolveDivergence).on(target);
             let chosen = heads.as_deref().map(|heads| Change::Resolution(c, heads));
             let approval = chosen.map_or(Never, Reviewed);
             client(Grows, audit, Role(Operation::UpdateFormation), approval)
@@ -58,21 +56,19 @@ pub(super) fn change_document(c: &ChangeDocument) -> Description<'_> {
 }
 
 pub(super) fn set_application_key(c: &SetApplicationKey) -> Description<'_> {
-    let (effect, name) = match c.key {
-        Some(_) => (Grows, Name::SetApplicationKey),
-        None => (EndsAccess, Name::RemoveApplicationKey),
+    let (effect, action) = match c.key {
+        Some(_) => (Grows, Action::SetApplicationKey),
+        None => (EndsAccess, Action::RemoveApplicationKey),
     };
-    let audit = audit(name, &c.org_id, &c.app_id);
+    let audit = audit(action, &c.org_id, &c.app_id);
     client(effect, audit, Role(Operation::ExportCredentials), Never)
 }
 
 pub(super) fn relearn(c: &Relearn) -> Description<'_> {
     let (effect, audit, node) = match &c.signed {
-        Relearned::Certificate(signed) => {
-            (Grows, Named(Action::IssueCertificate, Name::RelearnCertificate), &signed.node_id)
-        }
+        Relearned::Certificate(signed) => (Grows, As(Action::RelearnCertificate), &signed.node_id),
         Relearned::Revocation { node_id, .. } => {
-            (EndsAccess, Named(Action::RevokeCertificate, Name::RelearnRevocation), node_id)
+            (EndsAccess, As(Action::RelearnRevocation), node_id)
         }
     };
     client(effect, audit.on(Target::certificate(&c.org_id, &c.app_id, node)), Credential, Never)
@@ -81,20 +77,19 @@ pub(super) fn relearn(c: &Relearn) -> Description<'_> {
 pub(super) fn set_sink_decoding(c: &SetSinkDecoding) -> Description<'_> {
     let operation =
         if c.decoding.decrypt { Operation::ExportCredentials } else { Operation::UpdateSink };
-    let audit =
-        Named(Action::UpdateSink, Name::SetSinkDecoding).on(Target::sink(&c.org_id, &c.sink_id));
+    let audit = As(Action::SetSinkDecoding).on(Target::sink(&c.org_id, &c.sink_id));
     client(ExposesData, audit, Role(operation), Reviewed(Change::Decoding(c)))
 }
 
 pub(super) fn change_coverage(c: &ChangeCoverage) -> Description<'_> {
-    let name = match c.change {
-        CoverageChange::Backfill { .. } => Name::BackfillSink,
-        CoverageChange::Dismiss => Name::DismissSinkGaps,
-        CoverageChange::Repair(_) => Name::DecideRepair,
+    let action = match c.change {
+        CoverageChange::Backfill { .. } => Action::BackfillSink,
+        CoverageChange::Dismiss => Action::DismissSinkGaps,
+        CoverageChange::Repair(_) => Action::DecideRepair,
     };
     client(
         Grows,
-        Named(Action::UpdateSink, name).on(Target::sink(&c.org_id, &c.sink_id)),
+        As(action).on(Target::sink(&c.org_id, &c.sink_id)),
         Role(Operation::UpdateSink),
         Never,
     )
@@ -103,13 +98,13 @@ pub(super) fn change_coverage(c: &ChangeCoverage) -> Description<'_> {
 pub(super) fn change_trust(
     ChangeTrust { org_id, app_id: app, change: trust }: &ChangeTrust,
 ) -> Description<'_> {
-    let audit = |name| audit(name, org_id, app);
+    let audit = |action| audit(action, org_id, app);
     match trust {
         TrustChange::StartRotation(start) => {
             let approval = change(rotation(start, app.as_str()));
             client(
                 EndsAccess,
-                audit(Name::StartRotation),
+                audit(Action::StartRotation),
                 Role(Operation::ExportCredentials),
                 approval,
             )
@@ -119,17 +114,17 @@ pub(super) fn change_trust(
                 change(format!("finish the rotation of {app} to generation {generation}"));
             client(
                 EndsAccess,
-                audit(Name::FinishRotation),
+                audit(Action::FinishRotation),
                 Role(Operation::ExportCredentials),
                 approval,
             )
         }
         // This grants no more than issuing the devices new certificates would.
         TrustChange::Confirm(_) => {
-            client(Grows, audit(Name::ConfirmDevices), Role(Operation::IssueCertificate), Never)
+            client(Grows, audit(Action::ConfirmDevices), Role(Operation::IssueCertificate), Never)
         }
         TrustChange::SetRenewalGrace(_) => {
-            client(Grows, audit(Name::SetRenewalGrace), Role(Operation::UpdateFormation), Never)
+            client(Grows, audit(Action::SetRenewalGrace), Role(Operation::UpdateFormation), Never)
         }
     }
 }

@@ -4,7 +4,7 @@
 //!                          ┌─ effect ─────► a full disk, a move
 //!   Command ──describe──►  ├─ permission ─► the service's check before it proposes
 //!                          ├─ approval ───► the two-person rule
-//!                          └─ audit ──────► the entry's action, true name and target
+//!                          └─ audit ──────► the entry's action and target
 //! ```
 //!
 //! The table in `commands` has no wildcard arm and its rows have no defaults, so a new command
@@ -17,14 +17,10 @@
 mod access;
 mod commands;
 mod formations;
-mod name;
 mod platform;
 mod target;
 
-pub use name::{AuditName, OPERATION_DETAIL};
 pub use target::{DEVICE_NAME_DETAIL, RESOURCE_NAME_DETAIL, Target, device_names, resource_name};
-
-pub(crate) use name::of_owner;
 
 use crate::command::{
     ChangeDirectory, ChangeDocument, Command, CreateApiToken, CreateSink, Fence, PutProvider,
@@ -129,11 +125,10 @@ impl Request<'_> {
     /// Returns the request's audit entry, named after what the request does to this state.
     pub(crate) fn audit_in(&self, rows: &dyn Reader) -> Result<Audit, ReadError> {
         if let Approval::Reviewed(Change::Resolution(command, heads)) = self.approval
-            && let Audit::Named(action, _) = self.audit
             && query::settings(rows)?.is_some_and(|settings| settings.version >= PUBLISHING_FROM)
             && publishes_withheld(rows, &command.org_id, &command.app_id, &command.document, heads)?
         {
-            return Ok(Audit::Named(action, AuditName::PublishWithheldVersion));
+            return Ok(Audit::As(AuditAction::PublishWithheldVersion));
         }
         Ok(self.audit)
     }
@@ -146,8 +141,6 @@ pub enum Audit {
     Skipped,
     /// Under this action.
     As(AuditAction),
-    /// Under a more general action, because released consumers know no other, with its true name in the details.
-    Named(AuditAction, AuditName),
 }
 
 /// What allows a request.

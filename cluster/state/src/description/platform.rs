@@ -3,10 +3,10 @@
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use super::Approval::{Never, Reviewed};
-use super::Audit::{Named, Skipped};
+use super::Audit::{As, Skipped};
 use super::Effect::{Coordinates, EndsAccess, Grows};
 use super::Permission::{Credential, Role};
-use super::{AuditName as Name, Change, Description, Operation, Target, client, of_owner};
+use super::{Change, Description, Operation, Target, client};
 use crate::command::{
     ChangeClock, ChangeDirectory, ChangeRecovery, DirectoryChange, MoveOrganization, MoveStep,
     SetNotifier,
@@ -17,13 +17,13 @@ use crate::rejection::truncated;
 
 pub(super) fn set_notifier(c: &SetNotifier) -> Description<'_> {
     let owner = c.org_id.as_ref();
-    let (effect, name) = match c.settings {
-        Some(_) => (Grows, Name::SetNotifier),
-        None => (EndsAccess, Name::DeleteNotifier),
+    let (effect, action) = match c.settings {
+        Some(_) => (Grows, Action::SetNotifier),
+        None => (EndsAccess, Action::DeleteNotifier),
     };
     let target = Target::chain(owner).noting(format!("notifier {}", truncated(&c.name)));
     let operation = owner.map_or(Operation::UpdateSettings, |_| Operation::UpdateOrganization);
-    client(effect, Named(of_owner(owner), name).on(target), Role(operation), Never)
+    client(effect, As(action).on(target), Role(operation), Never)
 }
 
 pub(super) fn change_directory(c: &ChangeDirectory) -> Description<'_> {
@@ -31,40 +31,40 @@ pub(super) fn change_directory(c: &ChangeDirectory) -> Description<'_> {
     match c.change {
         DirectoryChange::Contact => client(Coordinates, Skipped.on(target), Credential, Never),
         DirectoryChange::Configure { .. } => {
-            let audit = Named(Action::ChangeScim, Name::SetScimTrust).on(target.noting("trust"));
+            let audit = As(Action::SetScimTrust).on(target.noting("trust"));
             client(Grows, audit, Role(Operation::ChangeProvider), Reviewed(Change::Directory(c)))
         }
     }
 }
 
 pub(super) fn move_organization(c: &MoveOrganization) -> Description<'_> {
-    let (name, approval) = match c.step {
-        MoveStep::Begin => (Name::StartMove, Reviewed(Change::Move(&c.org_id))),
-        MoveStep::Cancel => (Name::CancelMove, Never),
-        MoveStep::HandOver { .. } => (Name::HandOverOrganization, Never),
-        MoveStep::Accept(_) => (Name::AcceptOrganization, Never),
+    let (action, approval) = match c.step {
+        MoveStep::Begin => (Action::StartMove, Reviewed(Change::Move(&c.org_id))),
+        MoveStep::Cancel => (Action::CancelMove, Never),
+        MoveStep::HandOver { .. } => (Action::HandOverOrganization, Never),
+        MoveStep::Accept(_) => (Action::AcceptOrganization, Never),
     };
-    let audit = Named(Action::UpdateOrganization, name).on(Target::organization(&c.org_id));
+    let audit = As(action).on(Target::organization(&c.org_id));
     client(Coordinates, audit, Role(Operation::ReleaseCluster), approval)
 }
 
 pub(super) fn change_clock(c: &ChangeClock) -> Description<'_> {
-    let audit = |name| Named(Action::UpdateSettings, name).on(Target::new(None, "clock"));
+    let audit = |action| As(action).on(Target::new(None, "clock"));
     match c {
         ChangeClock::RecordJump(_) => {
-            client(Coordinates, audit(Name::RecordClockJump), Credential, Never)
+            client(Coordinates, audit(Action::RecordClockJump), Credential, Never)
         }
         ChangeClock::Confirm => {
-            client(Coordinates, audit(Name::ConfirmClock), Role(Operation::UpdateSettings), Never)
+            client(Coordinates, audit(Action::ConfirmClock), Role(Operation::UpdateSettings), Never)
         }
         ChangeClock::Reset | ChangeClock::ForceReset => {
-            client(Coordinates, audit(Name::ResetClock), Role(Operation::UpdateSettings), Never)
+            client(Coordinates, audit(Action::ResetClock), Role(Operation::UpdateSettings), Never)
         }
     }
 }
 
 pub(super) fn change_recovery(command: &ChangeRecovery) -> Description<'_> {
-    let audit = |name| Named(Action::UpdateSettings, name).on(Target::new(None, "recovery_log"));
+    let audit = |action| As(action).on(Target::new(None, "recovery_log"));
     match command {
         ChangeRecovery::AddDestination(_) => {
             client(Coordinates, Skipped.on(Target::new(None, "recovery_log")), Credential, Never)
@@ -73,30 +73,30 @@ pub(super) fn change_recovery(command: &ChangeRecovery) -> Description<'_> {
             let RecoveryRecord { org_id: org, app_id: app, fact, .. } = &**record;
             let (action, target) = match fact {
                 RecoveryFact::Rotation(..) => {
-                    (Action::UpdateFormation, Target::formation(org, app))
+                    (Action::ReplayRecord, Target::formation(org, app))
                 }
                 RecoveryFact::Reissue(one) => {
-                    (Action::IssueCertificate, Target::certificate(org, app, &one.node_id))
+                    (Action::ReplayReissue, Target::certificate(org, app, &one.node_id))
                 }
                 RecoveryFact::Revocation(Revocation { node_id, .. })
                 | RecoveryFact::RevokedNode(node_id) => {
-                    (Action::RevokeCertificate, Target::certificate(org, app, node_id))
+                    (Action::ReplayRevocation, Target::certificate(org, app, node_id))
                 }
                 RecoveryFact::Erasure(key, _) => (
-                    Action::UpdateFormation,
+                    Action::ReplayRecord,
                     Target::in_formation("document", org, app, key.as_str()),
                 ),
             };
-            client(EndsAccess, Named(action, Name::ReplayRecord).on(target), Credential, Never)
+            client(EndsAccess, As(action).on(target), Credential, Never)
         }
         ChangeRecovery::FinishReplay(_) => {
-            client(Coordinates, audit(Name::FinishReplay), Credential, Never)
+            client(Coordinates, audit(Action::FinishReplay), Credential, Never)
         }
         ChangeRecovery::AddPredecessor(_) => {
-            client(Coordinates, audit(Name::AdoptLog), Credential, Never)
+            client(Coordinates, audit(Action::AdoptLog), Credential, Never)
         }
         ChangeRecovery::Override => {
-            client(Coordinates, audit(Name::ForceRelease), Role(Operation::ReleaseCluster), Never)
+            client(Coordinates, audit(Action::ForceRelease), Role(Operation::ReleaseCluster), Never)
         }
     }
 }

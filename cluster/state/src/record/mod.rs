@@ -4,6 +4,8 @@ mod account;
 pub(crate) mod actor;
 mod approval;
 mod audit;
+mod audit_action;
+mod audit_before_version_10;
 mod certificate;
 mod checkpoint;
 mod cluster;
@@ -58,7 +60,8 @@ pub(crate) mod withheld;
 
 pub use account::{Account, Offboarded, SessionBasis};
 pub use approval::{APPROVAL_LIFE_MS, APPROVALS_MAX, Approval, GuardedAction};
-pub use audit::{AuditAction, AuditDetail, AuditEntry, AuditHead, AuditMark};
+pub use audit::{AuditDetail, AuditEntry, AuditHead, AuditMark};
+pub use audit_action::AuditAction;
 pub use certificate::{
     AdmissionBasis, Attestation, CERTIFICATE_BYTES_MAX, CERTIFICATE_RETENTION_MS, Certificate,
     REASON_BYTES_MAX, Revocation, Tier, permission, renew_after,

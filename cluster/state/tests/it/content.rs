@@ -1,7 +1,6 @@
 //! Documents that end: the quota of live documents, the bound on remembered deletions, and erasure.
 
 use peat_gateway_state::command::*;
-use peat_gateway_state::description::AuditName;
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::erased_document;
@@ -288,7 +287,7 @@ fn removing_an_exemption_counts_as_removing_documents() {
 
 #[test]
 fn since_version_11_only_a_withheld_version_ends_the_withholding_and_is_audited_as_published() {
-    use AuditName::{PublishWithheldVersion, ResolveDivergence};
+    use AuditAction::{PublishWithheldVersion, ResolveDivergence};
     for (version, chosen, is_accepted, name) in [
         (11, "withheld", true, PublishWithheldVersion),
         (11, "readable", false, ResolveDivergence),
@@ -315,6 +314,6 @@ fn since_version_11_only_a_withheld_version_ends_the_withholding_and_is_audited_
         cluster.done(request("a", DocumentAction::Resolve(heads)));
         let erased = erased_document(&cluster.rows, &org("acme"), &app("alpha"), &doc("a"));
         assert_eq!(erased.unwrap().unwrap().is_accepted, is_accepted, "{version} {chosen}");
-        assert_eq!(cluster.last_audit_entry().true_name(), Some(name), "{version} {chosen}");
+        assert_eq!(cluster.last_audit_entry().operation(), name, "{version} {chosen}");
     }
 }

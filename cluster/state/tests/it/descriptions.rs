@@ -27,7 +27,7 @@ fn each_request(mut check: impl FnMut(&Command, Effect, Request<'_>)) {
 fn action(request: &Request<'_>) -> Option<AuditAction> {
     match request.audit {
         Audit::Skipped => None,
-        Audit::As(action) | Audit::Named(action, _) => Some(action),
+        Audit::As(action) => Some(action.stored_under(request.target.org)),
     }
 }
 
@@ -142,19 +142,23 @@ fn an_audit_entry_has_the_true_name_even_if_the_request_is_rejected() {
         // The commands since version 9 are nested under this tag.
         if codec::encode(command).starts_with(&[0x82, 0x18, 200]) {
             assert!(
-                !matches!(request.audit, Audit::As(_)),
+                !matches!(request.audit, Audit::As(action) if action.detail().is_none()),
                 "{command:?} hides behind an older action"
             );
         }
-        let Audit::Named(action, name) = request.audit else { return };
+        let Audit::As(operation) = request.audit else { return };
+        if operation.detail().is_none() {
+            return;
+        }
         let mut after = running.clone();
         after.send(command.clone());
         let old = running.rows.of(Space::Audit);
         let new = after.rows.of(Space::Audit).into_iter().filter(|row| !old.contains(row));
         let mut entries = new.map(|(_, value)| codec::decode_exact::<AuditEntry>(value).unwrap());
         assert!(
-            entries
-                .any(|entry| entry.effective_action() == action && entry.true_name() == Some(name)),
+            entries.any(
+                |entry| Some(entry.action) == action(request) && entry.operation() == operation
+            ),
             "{command:?}"
         );
     });
@@ -165,4 +169,18 @@ fn a_soft_deletion_counts_as_a_removal() {
     let mut policy = make::policy("orders");
     policy.soft_delete = true;
     assert!(peat_gateway_state::record::may_remove_more(&[], &[policy]));
+}
+
+#[test]
+fn every_action_is_stored_under_a_released_code() {
+    let mut stored = std::collections::BTreeMap::<&str, Vec<&str>>::new();
+    for &action in AuditAction::ALL {
+        let general = action.stored_under(None);
+        assert_eq!(codec::decode_exact::<AuditAction>(&codec::encode(&action)).unwrap(), general);
+        if action != general {
+            stored.entry(general.word()).or_default().push(action.word());
+        }
+    }
+    let lines = stored.iter().map(|(general, words)| format!("{general}: {}\n", words.join(" ")));
+    assert_eq!(lines.collect::<String>(), include_str!("audit_actions.txt"));
 }

@@ -1,13 +1,11 @@
 //! The JSON form of an audit entry. It is the same in responses, exports and forwarded events, and contains
 //! everything needed to recompute the entry's hash.
 
+use peat_gateway_state::Actor;
 use peat_gateway_state::audit::chain_name;
-use peat_gateway_state::description::OPERATION_DETAIL;
 use peat_gateway_state::ids::{Hash32, OrgId};
 use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
-use peat_gateway_state::{Actor, codec};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use utoipa::ToSchema;
 
 pub use super::enrollment::{AuditDecision, AuditDecisionApproved, AuditDecisionDenied};
@@ -125,9 +123,8 @@ impl AuditEntryView {
             index: entry.index,
             audit_id: audit_id(entry.index),
             actor: ActorView { principal, source, request_id, method },
-            action: action_name(entry.action),
-            action_number: codec::decode_exact(&codec::encode(&entry.action))
-                .expect("actions are stored as small numbers"),
+            action: entry.action.word().to_owned(),
+            action_number: entry.action.code(),
             target: entry.target,
             result: entry.result,
             count: entry.count,
@@ -146,9 +143,8 @@ impl AuditEntryView {
     /// the list of actions.
     pub fn operation(&self) -> String {
         let Ok(entry) = self.clone().into_entry() else { return self.action.clone() };
-        let newer = || entry.detail(OPERATION_DETAIL).map(str::to_owned);
-        let name = entry.true_name().map(|name| name.word().to_owned()).or_else(newer);
-        name.unwrap_or_else(|| action_name(entry.effective_action()))
+        // The detail may name an operation that only a newer build knows.
+        entry.detail(AuditDetail::OPERATION).unwrap_or(entry.operation().word()).to_owned()
     }
 
     /// Returns the stored form.
@@ -156,9 +152,10 @@ impl AuditEntryView {
     /// # Errors
     /// The entry is malformed, or it was written by a newer build.
     pub fn into_entry(self) -> Result<AuditEntry, InvalidEntry> {
-        let action = action_from_number(self.action_number).ok_or(InvalidEntry::UnknownAction)?;
+        let action =
+            AuditAction::from_code(self.action_number).ok_or(InvalidEntry::UnknownAction)?;
         // Users read the action name and the ID, but the hash covers only their numeric forms.
-        if action_name(action) != self.action || audit_id(self.index) != self.audit_id {
+        if action.word() != self.action || audit_id(self.index) != self.audit_id {
             return Err(InvalidEntry::Inconsistent);
         }
         let hash = |text: &str| {
@@ -211,16 +208,7 @@ pub fn audit_id(index: u64) -> String {
     format!("{index:016x}")
 }
 
-/// Returns the actions that this build knows, with their numbers.
-pub fn actions() -> impl Iterator<Item = (u8, AuditAction)> {
-    (0..=u8::MAX).filter_map(|number| Some((number, action_from_number(number)?)))
-}
-
-/// Returns the name of an action in the API.
-pub fn action_name(action: AuditAction) -> String {
-    json!(action).as_str().unwrap_or_default().to_owned()
-}
-
-fn action_from_number(number: u8) -> Option<AuditAction> {
-    codec::decode_exact(&codec::encode(&number)).ok()
+/// Returns the actions that an entry's `action` can be, ordered by their numbers.
+pub fn actions() -> impl Iterator<Item = AuditAction> {
+    (0..=u8::MAX).filter_map(AuditAction::from_code)
 }

@@ -5,7 +5,7 @@ mod retention;
 mod search;
 
 use axum::extract::State;
-use peat_gateway_api_types::audit::entry::{AuditEntryView, action_name, actions};
+use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_api_types::{ChainStatusView, DeviceAdmission, ReportView};
 use serde::Deserialize;
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
@@ -43,11 +43,6 @@ struct ChainPath {
 struct EntryPath {
     org_id: Option<String>,
     number: u64,
-}
-
-/// Returns the names of the actions that this build supports.
-fn action_names() -> Vec<String> {
-    actions().map(|(_, action)| action_name(action)).collect()
 }
 
 /// Returns one entry of the audit chain.

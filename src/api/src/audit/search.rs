@@ -8,20 +8,19 @@ use axum::http::{Uri, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
 use peat_gateway_api_types::AuditCountView;
-use peat_gateway_api_types::audit::entry::{AuditEntryView, action_name, actions};
+use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_api_types::audit::export::ExportFormat;
 use peat_gateway_api_types::query::{AuditFormatQuery, AuditLimitQuery, AuditSearchQuery};
-use peat_gateway_control::audit::filter::Action;
 use peat_gateway_control::audit::search::{AuditPage, COUNTED_ENTRIES_MAX, Search};
 use peat_gateway_control::{Error, Reply};
 use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::audit::CLUSTER_CHAIN;
-use peat_gateway_state::description::AuditName;
 use peat_gateway_state::ids::AppId;
+use peat_gateway_state::record::AuditAction;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::{ChainPath, action_names, for_both_chains};
+use super::{ChainPath, for_both_chains};
 use crate::Api;
 use crate::convert::audit::audit_count_view;
 use crate::layers::INDEX;
@@ -68,12 +67,10 @@ fn parse_search(query: AuditSearchQuery) -> Result<Search, Error> {
 }
 
 /// Parses an action. A misspelled one is rejected, because an empty result would suggest it never occurred.
-fn action(word: &str) -> Result<Action, Error> {
-    let known = actions().map(|(_, action)| action).find(|action| action_name(*action) == word);
-    let named = AuditName::parse(word).map(Action::Named);
-    named.or_else(|| known.map(Action::Stored)).ok_or_else(|| {
-        let names = AuditName::ALL.iter().map(|name| name.word().to_owned());
-        let all: Vec<String> = action_names().into_iter().chain(names).collect();
+fn action(word: &str) -> Result<AuditAction, Error> {
+    AuditAction::parse(word).ok_or_else(|| {
+        let mut all: Vec<&str> = AuditAction::ALL.iter().map(|action| action.word()).collect();
+        all.dedup();
         invalid_parameter("action", &format!("must be one of {}", all.join(", ")))
     })
 }

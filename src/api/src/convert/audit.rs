@@ -1,6 +1,6 @@
 //! Conversions for audit chains.
 
-use peat_gateway_api_types::audit::entry::{action_name, actions};
+use peat_gateway_api_types::audit::entry::actions;
 use peat_gateway_api_types::{
     AuditActionView, AuditCountView, ChainStatusView, ForwardingAnswer, ForwardingView,
 };
@@ -27,7 +27,10 @@ pub(crate) fn chain_status_view(chain: Chain, newest: Option<Checkpoint>) -> Cha
         signed_at: newest.as_ref().map(|checkpoint| checkpoint.signed_at),
         public_key: newest.map(|checkpoint| checkpoint.public_key.to_string()),
         actions: actions()
-            .map(|(number, action)| AuditActionView { action: action_name(action), number })
+            .map(|action| AuditActionView {
+                action: action.word().to_owned(),
+                number: action.code(),
+            })
             .collect(),
     }
 }

@@ -6,7 +6,7 @@ use peat_gateway_api_types::audit::entry::{AuditEntryView, summary};
 use peat_gateway_api_types::audit::export::ExportFormat;
 use peat_gateway_api_types::query::{AuditFormatQuery, AuditLimitQuery, AuditSearchQuery};
 use peat_gateway_client::{Request, requests};
-use peat_gateway_state::description::OPERATION_DETAIL;
+use peat_gateway_state::record::AuditDetail;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
@@ -185,7 +185,7 @@ pub(super) fn prepare_for_table(format: Format, mut entry: Value) -> Value {
             entry[action.name()] = view.operation().into();
         }
         if let Some(mut decoded) = details.decode(&entry).flatten() {
-            decoded.retain(|detail| detail.name != OPERATION_DETAIL);
+            decoded.retain(|detail| detail.name != AuditDetail::OPERATION);
             let as_json =
                 decoded.iter_mut().filter(|one| JSON_DETAILS.contains(&one.name.as_str()));
             for text in as_json.flat_map(|one| one.before.iter_mut().chain([&mut one.value])) {

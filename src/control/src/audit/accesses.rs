@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::command::{AccessRecord, RecordAccesses};
-use peat_gateway_state::description::{AuditName, OPERATION_DETAIL};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{AuditAction, AuditDetail, PersonId};
 use peat_gateway_state::{Actor, Command, Reader, codec, query};
@@ -46,7 +45,6 @@ struct Access {
     method: Option<String>,
     source: String,
     action: AuditAction,
-    name: Option<&'static str>,
     target: String,
 }
 
@@ -81,19 +79,6 @@ impl AccessLog {
         action: AuditAction,
         target: String,
     ) -> Result<(), Error> {
-        self.record_named(call, reader, org, action, None, target)
-    }
-
-    /// Like [`AccessLog::record`], for an access whose action is more general than its true name.
-    pub(crate) fn record_named(
-        &self,
-        call: &Call,
-        reader: &dyn Reader,
-        org: Option<&OrgId>,
-        action: AuditAction,
-        name: Option<AuditName>,
-        target: String,
-    ) -> Result<(), Error> {
         let organization = org.map(|org| query::organization(reader, org)).transpose()?.flatten();
         let organization = organization.map(|found| (found.org_id, found.created_at));
         let Actor { principal, source, request_id, method } = call.actor();
@@ -104,7 +89,6 @@ impl AccessLog {
             method,
             source,
             action,
-            name: name.map(AuditName::word),
             target: target.clone(),
         };
         if self.accesses.count(access, &request_id) {
@@ -229,7 +213,7 @@ impl Access {
                 request_id: count.first_request_id,
                 method: self.method.clone(),
             },
-            action: self.action,
+            action: self.action.stored_under(self.organization.as_ref().map(|(org, _)| org)),
             target: self.target.clone(),
             count: count.requests,
             details: [
@@ -237,7 +221,7 @@ impl Access {
                 AuditDetail::new("last_at", count.last_at),
             ]
             .into_iter()
-            .chain(self.name.map(|name| AuditDetail::new(OPERATION_DETAIL, name)))
+            .chain(self.action.detail())
             .chain(self.person.as_ref().map(AuditDetail::actor_id))
             .collect(),
         }

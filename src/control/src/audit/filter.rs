@@ -2,31 +2,13 @@
 
 use peat_gateway_state::audit_text::AuditTarget;
 use peat_gateway_state::description::{
-    AuditName, DEVICE_NAME_DETAIL, RESOURCE_NAME_DETAIL, device_names, resource_name,
+    DEVICE_NAME_DETAIL, RESOURCE_NAME_DETAIL, device_names, resource_name,
 };
 use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
 use peat_gateway_state::{ReadError, Reader};
 
 /// The details that hold a name of an entry's target.
 const NAMING_DETAILS: [&str; 3] = [RESOURCE_NAME_DETAIL, "name", "label"];
-
-/// What an entry says was done.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Action {
-    /// Any operation that is stored under this action.
-    Stored(AuditAction),
-    /// One of several operations that share an action.
-    Named(AuditName),
-}
-
-impl Action {
-    fn matches(self, entry: &AuditEntry) -> bool {
-        match self {
-            Self::Stored(action) => entry.effective_action() == action,
-            Self::Named(name) => entry.true_name() == Some(name),
-        }
-    }
-}
 
 /// A search filter. An entry must match every condition that is set.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -36,7 +18,7 @@ pub struct Search {
     /// A substring of the principal or of a person's `actor_id`, in lowercase.
     pub actor: Option<String>,
     /// Any of these actions; empty for all.
-    pub actions: Vec<Action>,
+    pub actions: Vec<AuditAction>,
     /// A target, including everything nested under it.
     pub target: Option<String>,
     /// A result, or `refused` to match any rejection.
@@ -68,7 +50,7 @@ impl Search {
     ) -> Result<bool, ReadError> {
         let Self { app, actor, actions, target, result, request_id, text, from, until, .. } = self;
         let is_rejected = !matches!(entry.result.as_str(), "done" | "decided");
-        let has_action = actions.is_empty() || actions.iter().any(|action| action.matches(entry));
+        let has_action = actions.is_empty() || actions.iter().any(|action| entry.is(*action));
         let is_candidate = has_action
             && app
                 .as_ref()

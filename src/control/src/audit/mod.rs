@@ -6,7 +6,7 @@ pub mod accesses;
 pub mod admission;
 pub(crate) mod checkpoints;
 pub mod cleanup;
-pub mod filter;
+mod filter;
 pub mod forwarder;
 pub mod forwarding;
 mod forwarding_update;

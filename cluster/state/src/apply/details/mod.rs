@@ -15,8 +15,8 @@ use super::overlay::Overlay;
 use super::version;
 use super::work::truncated;
 use crate::command::{Command, Origin};
-use crate::description::{AuditName, OPERATION_DETAIL};
 use crate::outcome::Outcome;
+use crate::record::AuditAction;
 use crate::record::{AuditDetail, AuditMark};
 use crate::rejection::Verdict;
 use crate::space::ReadError;
@@ -41,12 +41,12 @@ impl Draft {
     pub(super) fn of(
         overlay: &Overlay<'_>,
         command: &Command,
-        name: Option<AuditName>,
+        operation: AuditAction,
         origin: Option<&Origin>,
         reason: Option<String>,
     ) -> Result<Option<Self>, ReadError> {
         if let Command::ImportResource(import) = command {
-            let draft = Self::of(overlay, &import.create, name, origin, reason)?;
+            let draft = Self::of(overlay, &import.create, operation, origin, reason)?;
             return Ok(draft.map(|draft| draft.imported(import)));
         }
         let version = version::current(overlay)?;
@@ -55,7 +55,7 @@ impl Draft {
         }
         let mut given = given::of(command);
         if version >= DESCRIPTIONS_FROM {
-            given.splice(..0, name.map(|name| AuditDetail::new(OPERATION_DETAIL, name.word())));
+            given.splice(..0, operation.detail());
             given.extend(recovery::chosen_secret(command));
         }
         given.extend(reason.map(|reason| AuditDetail::new("reason", reason)));

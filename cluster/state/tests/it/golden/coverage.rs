@@ -3,6 +3,7 @@
 use std::fs;
 
 use peat_gateway_state::Command;
+use peat_gateway_state::record::AuditAction;
 
 use super::{crate_root, read_golden};
 
@@ -64,6 +65,10 @@ fn no_stored_type_or_variant_lacks_golden_bytes() {
     for name in Command::NAMES {
         let is_present = commands.iter().any(|golden| golden.contains_key(&format!("v1 {name}")));
         assert!(is_present, "Command::{name} has no golden bytes");
+    }
+    let actions = read_golden("AuditAction");
+    for action in (0..=u8::MAX).filter_map(AuditAction::from_code) {
+        assert!(actions.contains_key(&format!("v1 {action:?}")), "{action:?} has no golden bytes");
     }
     assert!(seen > 50, "found only {seen} types; the source layout may have changed");
 }

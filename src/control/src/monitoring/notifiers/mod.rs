@@ -23,7 +23,6 @@ use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::{chain_name, chain_target};
 use peat_gateway_state::command::{Command, SetNotifier};
-use peat_gateway_state::description::AuditName;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{
@@ -231,12 +230,11 @@ impl Notifiers {
         let index = snapshot.index();
         let mut value = NotifierTest::default();
         let target = format!("{}: notifier {name}", chain_target(owner.as_ref()));
-        self.access_log.record_named(
+        self.access_log.record(
             call,
             snapshot.reader(),
             owner.as_ref(),
-            AuditAction::TestSink,
-            Some(AuditName::TestNotifier),
+            AuditAction::TestNotifier,
             target,
         )?;
         let messages = [message::test(&notifier)];
