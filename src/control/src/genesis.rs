@@ -29,23 +29,26 @@ pub(crate) async fn decrypt_genesis(
     Ok(Reply { value: (formation, genesis), index })
 }
 
-/// Returns the genesis with the secret that a formation had before its current one, if it had another.
-pub(crate) async fn previous_genesis(
+/// Returns a genesis for each secret that the formation's latest new secret has replaced, newest first. There are two
+/// after an emergency during a rotation.
+pub(crate) async fn former_geneses(
     store: &Store,
     keyring: &Keyring,
     org: &OrgId,
     app: &AppId,
-) -> Result<Option<Genesis>, Error> {
+) -> Result<Vec<Genesis>, Error> {
     let snapshot = store.read_local().await?;
     let formation = query::formation(snapshot.reader(), org, app)?;
     let Some((formation, sealed)) =
         formation.zip(query::previous_genesis(snapshot.reader(), org, app)?)
     else {
-        return Ok(None);
+        return Ok(Vec::new());
     };
     let domain = seal_domain(&snapshot)?;
     let record = keys::previous_genesis_record(app);
     drop(snapshot);
     let bound = binding(domain, org, SecretKind::Genesis, &record, sealed.record_version);
-    Ok(Some(keyring.open_genesis(&bound, &sealed.envelope, &formation.mesh_id).await?))
+    let previous = keyring.open_genesis(&bound, &sealed.envelope, &formation.mesh_id).await?;
+    let earlier = previous.earlier();
+    Ok([previous].into_iter().chain(earlier).collect())
 }

@@ -240,10 +240,12 @@ async fn authenticate(
     has_previous_id: bool,
 ) -> Result<HandshakeOutcome, LinkError> {
     let guessing = match (incoming.remote_addr(), &checks.previous) {
-        (IncomingAddr::Ip(from), Some(previous)) if !has_previous_id => Some((from, previous)),
+        (IncomingAddr::Ip(from), Some(previous)) if !has_previous_id => {
+            Some((from, previous, previous.guess(from)))
+        }
         _ => None,
     };
-    let identity = guessing.and_then(|(from, previous)| previous.guess(from));
+    let identity = guessing.as_ref().and_then(|(.., guess)| guess.identity.clone());
     let has_previous_id = has_previous_id || identity.is_some();
     let accepting = match identity {
         Some(identity) => incoming.accept_with(identity),
@@ -252,8 +254,8 @@ async fn authenticate(
     let timed_out = |step| LinkError::Handshake(HandshakeError::Timeout { step });
     let connected =
         timeout(HANDSHAKE_STEP_TIMEOUT, accepting?).await.map_err(|_| timed_out("connection"))?;
-    if let Some((from, previous)) = guessing {
-        previous.record(from, has_previous_id, connected.is_ok());
+    if let Some((from, previous, guess)) = guessing {
+        previous.record(from, &guess, connected.is_ok());
     }
     let connection = connected.map_err(|error| LinkError::Connection(Box::new(error)))?;
     if connection.alpn() == ENROLL_ALPN {

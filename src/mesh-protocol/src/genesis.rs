@@ -8,7 +8,8 @@
 //! hardware module. Decoding therefore always uses the stored key.
 //!
 //! A mesh that was started from a shared key has no seed to derive its secret from. Its genesis
-//! ends with `"PGSK" │ u16 LE length │ shared key`, which is this gateway's extension.
+//! ends with `"PGSK" │ u16 LE length │ shared key`, which is this gateway's extension. A second
+//! such trailer holds the key of [`Genesis::earlier`].
 
 use std::fmt;
 
@@ -41,6 +42,8 @@ pub struct Genesis {
     created_at_ms: u64,
     policy: Policy,
     shared_key: Option<Zeroizing<Vec<u8>>>,
+    /// Set only together with `shared_key`.
+    earlier_key: Option<Zeroizing<Vec<u8>>>,
 }
 
 /// A genesis could not be created or decoded.
@@ -115,7 +118,15 @@ impl Genesis {
         let authority =
             KeyPair::from_seed(&derive(&[], seed.as_slice(), b"peat-mesh:authority-keypair"));
         let mesh_name = mesh_name.to_owned();
-        Ok(Self { mesh_name, mesh_seed: seed, authority, created_at_ms, policy, shared_key: None })
+        Ok(Self {
+            mesh_name,
+            mesh_seed: seed,
+            authority,
+            created_at_ms,
+            policy,
+            shared_key: None,
+            earlier_key: None,
+        })
     }
 
     /// Uses the key that an existing mesh's devices share, instead of deriving a secret from the seed.
@@ -127,6 +138,23 @@ impl Genesis {
             return Err(SharedKeyLengthError(key.len()));
         }
         Ok(Self { shared_key: Some(key), ..self })
+    }
+
+    /// Also keeps the shared key of an earlier genesis of this mesh, which some devices still have.
+    #[must_use]
+    pub fn with_earlier(self, earlier: &Self) -> Self {
+        Self {
+            shared_key: Some(self.shared_key()),
+            earlier_key: Some(earlier.shared_key()),
+            ..self
+        }
+    }
+
+    /// Returns this genesis with the shared key that [`Self::with_earlier`] has kept.
+    #[must_use]
+    pub fn earlier(&self) -> Option<Self> {
+        let key = self.earlier_key.clone()?;
+        Some(Self { shared_key: Some(key), earlier_key: None, ..self.clone() })
     }
 
     /// Replaces the key that signs certificates.
@@ -240,9 +268,9 @@ impl Genesis {
         let name_bytes = u16::try_from(self.mesh_name.len())
             .expect("create limits names to 128 bytes and decode reads a 16-bit length");
         // A reallocation would leave a copy of the secrets behind.
-        let trailer =
-            self.shared_key.as_ref().map_or(0, |key| SHARED_KEY_MARK.len() + 2 + key.len());
-        let capacity = FIXED_BYTES + self.mesh_name.len() + trailer;
+        let keys = self.shared_key.iter().chain(&self.earlier_key);
+        let trailers: usize = keys.clone().map(|key| SHARED_KEY_MARK.len() + 2 + key.len()).sum();
+        let capacity = FIXED_BYTES + self.mesh_name.len() + trailers;
         let mut encoded = Zeroizing::new(Vec::with_capacity(capacity));
         encoded.extend_from_slice(&name_bytes.to_le_bytes());
         encoded.extend_from_slice(self.mesh_name.as_bytes());
@@ -250,7 +278,7 @@ impl Genesis {
         encoded.extend_from_slice(self.authority.seed());
         encoded.extend_from_slice(&self.created_at_ms.to_le_bytes());
         encoded.push(self.policy.byte());
-        if let Some(key) = &self.shared_key {
+        for key in keys {
             let length = u16::try_from(key.len()).expect("a shared key's length fits in 16 bits");
             encoded.extend_from_slice(&SHARED_KEY_MARK);
             encoded.extend_from_slice(&length.to_le_bytes());
@@ -274,13 +302,11 @@ impl Genesis {
         let authority_secret = Zeroizing::new(reader.array("authority secret")?);
         let created_at_ms = reader.u64_le("creation time")?;
         let policy_byte = reader.u8("policy")?;
-        let mut shared_key = None;
-        if reader.array("shared key mark").is_ok_and(|mark| mark == SHARED_KEY_MARK) {
-            let length = usize::from(reader.u16_le("shared key length")?);
-            shared_key = Some(Zeroizing::new(reader.take(length, "shared key")?.to_vec()));
-        }
+        let shared_key = read_trailer(&mut reader)?;
+        let earlier_key = if shared_key.is_some() { read_trailer(&mut reader)? } else { None };
         Ok(Self {
             shared_key,
+            earlier_key,
             mesh_name: str::from_utf8(mesh_name).map_err(|_| GenesisError::NameNotUtf8)?.to_owned(),
             mesh_seed,
             authority: KeyPair::from_seed(&authority_secret),
@@ -294,6 +320,15 @@ impl Genesis {
     fn derive_named(&self, info: &[u8]) -> Zeroizing<[u8; 32]> {
         derive(self.mesh_name.as_bytes(), self.mesh_seed.as_slice(), info)
     }
+}
+
+/// Reads a shared key, if one follows.
+fn read_trailer(reader: &mut Reader<'_>) -> Result<Option<Zeroizing<Vec<u8>>>, GenesisError> {
+    if !reader.array("shared key mark").is_ok_and(|mark| mark == SHARED_KEY_MARK) {
+        return Ok(None);
+    }
+    let length = usize::from(reader.u16_le("shared key length")?);
+    Ok(Some(Zeroizing::new(reader.take(length, "shared key")?.to_vec())))
 }
 
 impl fmt::Debug for Genesis {

@@ -171,3 +171,34 @@ fn a_device_that_has_renewed_still_waits_until_it_connects_with_the_new_secret()
         assert_eq!(site.json("formation rotation field")["devices"][0]["renews"], false);
     });
 }
+
+/// The emergency used to drop the endpoint ID at which the devices that hadn't moved yet renew.
+#[test]
+fn after_an_emergency_during_a_rotation_moved_and_waiting_devices_return_and_no_revoked_one() {
+    run(async || {
+        let site = Site::start(1, Vec::new()).await;
+        let names = ["waiting", "moved", "lost"];
+        for name in names {
+            let mut device = site.join(name, "");
+            site.receives(&mut device, &format!("orders:{name}-before")).await;
+            device.switch_off();
+        }
+        site.json("certificate revoke lost --formation field --reason lost");
+        site.json("formation rotate field");
+        let mut moved = site.join("moved", "--renew");
+        site.receives(&mut moved, "orders:moved-during").await;
+        let ended = names.map(|name| site.secret_of(name));
+        assert_ne!(ended[0], ended[1]);
+
+        site.json("formation rotate field --emergency");
+        let mut waiting = site.join("waiting", "");
+        moved.wait_logged("not connected").await;
+        for (device, name) in [(&mut waiting, "waiting"), (&mut moved, "moved")] {
+            site.receives(device, &format!("orders:{name}-after")).await;
+            assert!(!ended.contains(&site.secret_of(name)), "{name}");
+        }
+        let lost = site.join("lost", "--renew");
+        lost.wait_logged("this key was revoked").await;
+        assert_eq!(site.secret_of("lost"), ended[2]);
+    });
+}

@@ -23,7 +23,7 @@ use peat_gateway_state::{ReadError, Reader, query};
 use tokio::time::{Instant, timeout};
 
 use crate::Error;
-use crate::genesis::{decrypt_genesis, previous_genesis};
+use crate::genesis::{decrypt_genesis, former_geneses};
 use crate::store::Store;
 
 /// Maximum number of a formation's heartbeat documents that are searched for node IDs. The rest count only for
@@ -136,9 +136,9 @@ impl NameCache {
         let app = &mentions.formation.app_id;
         let snapshot = self.store.read_local().await?;
         let (_, current) = decrypt_genesis(&self.keyring, snapshot, org, app).await?.value;
-        let previous = previous_genesis(&self.store, &self.keyring, org, app).await?;
+        let former = former_geneses(&self.store, &self.keyring, org, app).await?;
         let derive = move || {
-            let secrets: Vec<_> = [&current].into_iter().chain(&previous).collect();
+            let secrets: Vec<_> = [&current].into_iter().chain(&former).collect();
             let missing = mentions.node_ids.iter().filter(|id| !known.keys.contains_key(*id));
             let derived = missing.map(|id| (id.clone(), keys_of(id, &secrets))).collect();
             self.update(&mentions, derived)

@@ -8,7 +8,7 @@ use super::authority::EncryptedGenesis;
 use super::{Enrolled, Enrollment, FormationRef};
 use crate::Error;
 use crate::formations::rotation::{has_derived_key, is_named_after_key};
-use crate::genesis::previous_genesis;
+use crate::genesis::former_geneses;
 
 impl Enrollment {
     /// Returns the current credentials for a device whose renewal at log index `index` has returned `certificate`.
@@ -42,7 +42,7 @@ impl Enrollment {
         Ok(Some(enrolled))
     }
 
-    /// Removes the secret from the response to a key that any holder of the previous secret can derive, or that may
+    /// Removes the secret from the response to a key that any holder of a former secret can derive, or that may
     /// have been revoked after the backup from which the cluster was restored.
     pub(super) async fn withhold_secret(&self, enrolled: &mut Enrolled) -> Result<(), Error> {
         let certificate = &enrolled.certificate;
@@ -52,16 +52,15 @@ impl Enrollment {
             &certificate.app_id,
             &certificate.subject,
         )? || (enrolled.formation_secret.is_some()
-            && previous_genesis(
+            && former_geneses(
                 &self.store,
                 &self.authority.keyring,
                 &certificate.org_id,
                 &certificate.app_id,
             )
             .await?
-            .is_some_and(|previous| {
-                is_named_after_key(certificate) || has_derived_key(certificate, &previous)
-            }))
+            .iter()
+            .any(|former| is_named_after_key(certificate) || has_derived_key(certificate, former)))
         {
             enrolled.formation_secret = None;
         }

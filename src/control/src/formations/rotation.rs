@@ -23,7 +23,7 @@ use super::Formations;
 use crate::access::{Operation, Resource, authorize};
 use crate::enrollment::{BACKDATED_MS, certificates};
 use crate::formation_ref::FormationRef;
-use crate::genesis::previous_genesis;
+use crate::genesis::former_geneses;
 use crate::{Call, Error, Kind, Reply, binding, seal_domain};
 
 impl Formations {
@@ -48,6 +48,7 @@ impl Formations {
         let version =
             query::genesis(reader, org, app)?.map_or(0, |sealed| sealed.record_version) + 1;
         let certificates = query::certificates(reader, org, app, None, usize::MAX)?;
+        let interrupts = query::rotation(reader, org, app)?.accepts_previous_secret();
         let domain = seal_domain(&snapshot)?;
         let (_, old) = self.decrypt_genesis(snapshot, org, app).await?.value;
         let new = successor(&old, &body)?;
@@ -58,7 +59,13 @@ impl Formations {
         };
         let mut start = RotationStart::new(seal(app.as_str(), &new).await?);
         if new.shared_key() != old.shared_key() {
-            start.previous_genesis = Some(seal(&keys::previous_genesis_record(app), &old).await?);
+            let mut previous = old.clone();
+            // The devices that haven't moved yet can renew only at the endpoint ID of their own secret.
+            if interrupts && let Some(earlier) = self.former_geneses(org, app).await?.first() {
+                previous = previous.with_earlier(earlier);
+            }
+            start.previous_genesis =
+                Some(seal(&keys::previous_genesis_record(app), &previous).await?);
         }
         start.previous_authority = body.authority.then(|| PublicKey(old.authority_public_key()));
         start.is_emergency = body.emergency;
@@ -130,16 +137,12 @@ impl Formations {
         Ok(Reply { value: grace, index: self.change_trust(call, &scope, change).await? })
     }
 
-    /// Returns the genesis with the secret that a formation had before its current one, if it had another.
+    /// Returns a genesis for each secret that the formation's latest new secret has replaced, newest first.
     ///
     /// # Errors
     /// `key_provider_unavailable`.
-    pub async fn previous_genesis(
-        &self,
-        org: &OrgId,
-        app: &AppId,
-    ) -> Result<Option<Genesis>, Error> {
-        previous_genesis(&self.store, &self.keyring, org, app).await
+    pub async fn former_geneses(&self, org: &OrgId, app: &AppId) -> Result<Vec<Genesis>, Error> {
+        former_geneses(&self.store, &self.keyring, org, app).await
     }
 
     pub(super) async fn change_trust(

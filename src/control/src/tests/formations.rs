@@ -193,3 +193,45 @@ async fn credentials_are_shown_only_with_their_audit_entry() {
     let rejected = service.formations.export_credentials(&stale, "acme", "alpha").await;
     assert_eq!(rejected.err().unwrap().kind, Kind::Unavailable);
 }
+
+/// Runs every sequence of four steps. An emergency used to forget the secret of the devices that hadn't moved yet.
+#[tokio::test]
+async fn an_emergency_ends_every_accepted_secret_and_lets_its_devices_renew() {
+    let org = org_id("acme").unwrap();
+    let app = app_id("alpha").unwrap();
+    for sequence in 0..5_u32.pow(4) {
+        let (service, cluster) = service().await;
+        let formations = &service.formations;
+        formations.create(&call(), "acme", new("alpha")).await.unwrap();
+        // Returns the secrets that admit a device, and those at whose endpoint IDs a device can renew.
+        let secrets = async || {
+            let snapshot = cluster.read(Consistency::default(), READ_TIMEOUT).await.unwrap();
+            let rotation = query::rotation(snapshot.reader(), &org, &app).unwrap();
+            let current = formations.export_credentials(&call(), "acme", "alpha").await.unwrap();
+            let mut served = vec![STANDARD.decode(&*current.value.shared_key).unwrap()];
+            let former = formations.former_geneses(&org, &app).await.unwrap();
+            served.extend(former.iter().map(|genesis| genesis.shared_key().to_vec()));
+            (served[..=usize::from(rotation.accepts_previous_secret())].to_vec(), served)
+        };
+        for step in (0..4).map(|position| sequence / 5_u32.pow(position) % 5) {
+            if step == 4 {
+                drop(formations.finish_rotation(&call(), ("acme", "alpha")).await);
+                continue;
+            }
+            let mut body = peat_gateway_api_types::RotationBody::default();
+            let is_emergency = step & 1 != 0;
+            let keeps_secret = step & 2 != 0;
+            body.emergency = is_emergency;
+            body.authority = keeps_secret;
+            let (before, _) = secrets().await;
+            let started = formations.rotate(&call(), ("acme", "alpha"), body).await;
+            assert!(started.is_ok() || !is_emergency, "{sequence}");
+            let (accepted, served) = secrets().await;
+            assert!(before.iter().all(|secret| served.contains(secret)), "{sequence}");
+            if is_emergency {
+                assert_eq!(accepted.len(), 1, "{sequence}");
+                assert_eq!(before.contains(&accepted[0]), keeps_secret, "{sequence}");
+            }
+        }
+    }
+}

@@ -106,23 +106,25 @@ async fn open<J: Journal>(
     // A rotation after this read restarts the formation.
     let rotation = query::rotation(&*context.proposer.journal.view(), org, app)?;
     let (key, secret) = secrets(context.proposer.journal.genesis(org, app).await?)?;
-    let before = match rotation.secret_generation {
-        0 => None,
-        _ => formations.previous_genesis(org, app).await?,
+    let former = match rotation.secret_generation {
+        0 => Vec::new(),
+        _ => formations.former_geneses(org, app).await?,
     };
+    let identity_of =
+        |genesis: &Genesis| identity::endpoint_secret(&genesis.shared_key(), node_name);
+    let ip = formations.mesh_addresses().bind.ip();
     let mut previous = None;
     let mut previous_secret = None;
-    if let Some((key, secret)) = before.map(secrets).transpose()? {
-        let key = rotation.accepts_previous_secret().then_some(key);
-        let identity = identity::endpoint_secret(secret.as_slice(), node_name);
-        previous_secret = key.is_some().then_some(secret);
-        previous = if formation.uses_shared_port() {
-            key.map(PreviousSecret::with_same_id)
+    if let Some(accepted) = former.first().filter(|_| rotation.accepts_previous_secret()) {
+        let (key, secret) = secrets(accepted.clone())?;
+        previous_secret = Some(secret);
+        previous = Some(if formation.uses_shared_port() {
+            PreviousSecret::with_same_id(key)
         } else {
-            let bound =
-                PreviousSecret::with_own_id(identity, key, formations.mesh_addresses().bind.ip());
-            Some(bound.await?)
-        };
+            PreviousSecret::with_own_id(identity_of(accepted), key, ip).await?
+        });
+    } else if !former.is_empty() && !formation.uses_shared_port() {
+        previous = Some(PreviousSecret::ended(former.iter().map(identity_of).collect(), ip).await?);
     }
     let endpoint = if formation.uses_shared_port() {
         ports.shared().join(formations, rejections, &formation.mesh_id).await?

@@ -133,7 +133,7 @@ impl World {
         };
         let current = STANDARD.decode(&*current.value.shared_key).unwrap();
         let rotation = query::rotation(&*self.site.view(), &org(), &app()).unwrap();
-        let previous = formations.previous_genesis(&org(), &app()).await.unwrap();
+        let previous = formations.former_geneses(&org(), &app()).await.unwrap().into_iter().next();
         let previous = previous.filter(|_| rotation.accepts_previous_secret());
         [current].into_iter().chain(previous.map(|genesis| genesis.shared_key().to_vec())).collect()
     }
