@@ -202,3 +202,36 @@ fn after_an_emergency_during_a_rotation_moved_and_waiting_devices_return_and_no_
         assert_eq!(site.secret_of("lost"), ended[2]);
     });
 }
+
+#[test]
+fn an_import_repairs_only_the_devices_that_rotations_have_locked_out() {
+    run(async || {
+        let site = Site::start(1, Vec::new()).await;
+        let folder = &site.operator.folder;
+        fs::write(folder.join("list.csv"), "name\naway\nlost\n").unwrap();
+        let import = |options: &str| {
+            let line = "enrollment import list.csv --results out.csv --formation field";
+            let rows = site.json(&format!("{line} {options}"));
+            for row in csv::Reader::from_path(folder.join("out.csv")).unwrap().deserialize() {
+                let row: std::collections::HashMap<String, String> = row.unwrap();
+                fs::write(folder.join(format!("{}.join", row["name"])), &row["join"]).unwrap();
+            }
+            [0, 1].map(|row| rows[row]["status"].as_str().unwrap().to_owned())
+        };
+        import("");
+        for name in ["away", "lost"] {
+            site.receives(&mut site.join(name, ""), &format!("orders:{name}")).await;
+        }
+        assert_eq!(import("--replace"), ["enrolled", "enrolled"]);
+        site.json("certificate revoke lost --formation field --reason lost");
+        site.json("formation rotate field --emergency");
+        site.json("formation rotate field --emergency");
+
+        assert_eq!(import(""), ["enrolled", "revoked"]);
+        assert_eq!(import("--replace"), ["created", "revoked"]);
+        assert_eq!(import("--replace"), ["unchanged", "revoked"]);
+        site.receives(&mut site.join("away", ""), "orders:returned").await;
+        site.until("formation rotation field", |rotation| rotation["waiting"] == 0).await;
+        assert_eq!(import("--replace"), ["enrolled", "revoked"]);
+    });
+}

@@ -58,7 +58,8 @@ pub(crate) struct Arguments {
     /// Check the rows and show what would be done, without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Replace unused tokens that aren't in the results file, and tokens and certificates that have other settings
+    /// Replace unused tokens that aren't in the results file, and tokens and certificates that have other settings;
+    /// create join strings for enrolled devices that a rotation has locked out
     #[arg(long)]
     replace: bool,
     /// Token lifetime, such as 7d or 12h; by default, tokens are valid until they are used or revoked
@@ -201,13 +202,18 @@ impl Importer<'_> {
             entry.status = status.to_owned();
             entry.detail = detail.to_owned();
             match action {
-                Action::CreateToken { request, obsolete } => {
+                Action::CreateToken { request, obsolete, expires_at } => {
                     entry.status = PENDING.to_owned();
-                    writes.push((*device, *request, obsolete.as_slice()));
+                    writes.push((
+                        *device,
+                        *request,
+                        obsolete.as_slice(),
+                        self.expires_at.or(*expires_at),
+                    ));
                 }
                 Action::IssueCertificate(request) => {
                     entry.status = PENDING.to_owned();
-                    writes.push((*device, *request, &[]));
+                    writes.push((*device, *request, &[], None));
                 }
                 Action::KeepCertificate(certificate) => set_certificate(entry, certificate),
                 Action::Skip(..) | Action::Conflict(_) | Action::Invalid(_) => {}
@@ -215,11 +221,11 @@ impl Importer<'_> {
         }
         results.save()?;
         for batch in writes.chunks(REQUESTS_PER_SAVE) {
-            for (device, request, obsolete) in batch {
+            for (device, request, obsolete, expires_at) in batch {
                 let entry = results.entry(&device.name);
                 let written = match request.public_key {
                     Some(_) => self.issue_certificate(device, request, entry).await,
-                    None => self.create_token(device, request, obsolete, entry).await,
+                    None => self.create_token(device, request, obsolete, *expires_at, entry).await,
                 };
                 match written {
                     Ok(()) => entry.status = "created".to_owned(),
@@ -260,6 +266,7 @@ impl Importer<'_> {
         device: &Device,
         request: &Request,
         obsolete: &[String],
+        expires_at: Option<u64>,
         entry: &mut Entry,
     ) -> Result<(), Failure> {
         for token_id in obsolete {
@@ -274,7 +281,7 @@ impl Importer<'_> {
             label: device.label(),
             max_uses: Some(1),
             // Devices may be switched on long after their list was imported.
-            expires_at: Some(self.expires_at.unwrap_or(0)),
+            expires_at: Some(expires_at.unwrap_or(0)),
             tier: request.rights.tier,
             permissions: request.rights.permissions,
             certificate_validity_ms: request.certificate_validity_ms,
@@ -297,7 +304,7 @@ impl Importer<'_> {
             token: text("token").into(),
             token_id: text("token_id"),
             certificate: String::new(),
-            expires: self.expires_at.map(amount::format_timestamp).unwrap_or_default(),
+            expires: expires_at.map(amount::format_timestamp).unwrap_or_default(),
         };
         Ok(())
     }

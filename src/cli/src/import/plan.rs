@@ -12,11 +12,13 @@ use super::results::{Entry, PENDING};
 
 /// How far the gateway backdates a certificate's `issued_at`, in ms, because a device's clock may be slow.
 const BACKDATED_MS: u64 = 60_000;
+/// The default lifetime of an enrolled device's token, in ms. The device renews with its own key and never spends it.
+const REPAIR_TOKEN_LIFETIME_MS: u64 = 7 * 86_400_000;
 
 /// What to do for one row.
 pub(super) enum Action<'a> {
-    /// Delete these unused tokens of the device, and create a new one.
-    CreateToken { request: &'a Request, obsolete: Vec<String> },
+    /// Delete these unused tokens of the device, and create a new one. `expires_at` applies without `--expires-in`.
+    CreateToken { request: &'a Request, obsolete: Vec<String>, expires_at: Option<u64> },
     /// Issue a certificate for the row's key.
     IssueCertificate(&'a Request),
     /// The device already has the requested certificate.
@@ -42,6 +44,8 @@ pub(super) struct Planner {
     revoked_keys: HashSet<String>,
     /// The devices that have or will get a usable token or a certificate from this import or an earlier one.
     expected: HashSet<String>,
+    /// With `replace`, the devices that haven't connected since a rotation ended their credentials.
+    locked_out: HashSet<String>,
     replace: bool,
     now: u64,
 }
@@ -82,6 +86,11 @@ impl Planner {
             certificates,
             revoked_keys: revoked.into_iter().map(|revocation| revocation.public_key).collect(),
             expected,
+            locked_out: if replace {
+                locked_out(client, org, formation).await?
+            } else {
+                HashSet::new()
+            },
             replace,
             now,
         })
@@ -149,10 +158,15 @@ impl Planner {
         request: &'a Request,
         earlier: Option<&Entry>,
     ) -> Action<'a> {
-        if self.is_enrolled(&device.name) {
+        let is_enrolled = self.is_enrolled(&device.name);
+        if is_enrolled && !self.locked_out.contains(&device.name) {
             return Action::Skip("enrolled", "the device has a valid certificate".into());
         }
-        let tokens = self.tokens.remove(&device.label()).unwrap_or_default();
+        let mut tokens = self.tokens.remove(&device.label()).unwrap_or_default();
+        if is_enrolled {
+            // Its certificate isn't revoked, so it lacks only a join string with the gateway's new endpoint ID.
+            tokens.retain(|token| !token.revoked && token.uses == 0);
+        }
         // Importing the list again must not readmit a device that an operator has locked out.
         if let Some(spent) = tokens.iter().find(|token| token.revoked || token.uses > 0) {
             let status = if spent.revoked { "revoked" } else { "used" };
@@ -191,12 +205,19 @@ impl Planner {
         }
         self.token_count = count;
         let obsolete = tokens.into_iter().map(|token| token.token_id).collect();
-        Action::CreateToken { request, obsolete }
+        let expires_at = is_enrolled.then_some(self.now + REPAIR_TOKEN_LIFETIME_MS);
+        Action::CreateToken { request, obsolete, expires_at }
     }
 
     fn is_past(&self, time: Option<u64>) -> bool {
         time.is_some_and(|time| time <= self.now)
     }
+}
+
+async fn locked_out(client: &Client, org: &str, formation: &str) -> Result<HashSet<String>, Error> {
+    let rotation = client.call(requests::get_rotation(org, formation)).await?;
+    let waiting = rotation.devices.into_iter().filter(|device| device.renews && !device.moved);
+    Ok(waiting.filter(|_| !rotation.in_progress).filter_map(|device| device.node_id).collect())
 }
 
 fn same_rights(one: &Rights, other: &Rights) -> bool {
