@@ -11,6 +11,8 @@ mod lost_site;
 #[cfg(feature = "postgres")]
 mod moving;
 mod new_site;
+#[cfg(feature = "postgres")]
+mod outage;
 #[cfg(feature = "aws-kms")]
 mod replica_key;
 mod responses;

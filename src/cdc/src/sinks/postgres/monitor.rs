@@ -87,7 +87,10 @@ impl Monitor {
         let empty = Checkpoint { schema: schema.to_owned(), lineage, ..Checkpoint::default() };
         let (mut checkpoint, past) = match committed {
             Some(checkpoint) if checkpoint.lineage == lineage => (checkpoint, Past::SameLineage),
-            Some(checkpoint) if !checkpoint.is_empty() => (empty, Past::OtherLineage),
+            // The checkpoint in a backup still says what the tables must have.
+            Some(checkpoint) if !checkpoint.is_empty() => {
+                (Checkpoint { lineage, ..checkpoint }, Past::OtherLineage)
+            }
             _ => (empty, Past::Unknown),
         };
         // A seek is a request to write events again.
@@ -251,10 +254,7 @@ impl Monitor {
     async fn compare(&self, sql: &Sql) -> Result<Verdict, Failure> {
         let org = self.org.as_str();
         let schema = &sql.schema;
-        let (mut known, past) = {
-            let state = self.state();
-            (state.checkpoint.clone(), state.past)
-        };
+        let mut known = self.state().checkpoint.clone();
         let keys = [
             Key::Lineage(org),
             Key::Retired(org, known.lineage),
@@ -270,9 +270,9 @@ impl Monitor {
         if owner != known.lineage || retired != 0 {
             return Ok(Verdict::Unclaimed);
         }
-        if past == Past::OtherLineage || (takeover != 0 && takeover != known.takeover) {
+        if ![0, takeover::AFTER_RESTORE, known.takeover].contains(&takeover) {
             let reason = format!(
-                "the rows in schema {schema} were written by an earlier cluster or organization, or before a restore"
+                "the rows in schema {schema} were written by an earlier cluster or organization"
             );
             let kept = Checkpoint { takeover, events_kept: 0, ..known.emptied() };
             return Ok(Verdict::Lost(reason, RepairFrom::Snapshot, kept));

@@ -7,7 +7,7 @@
 //! | `ORG:generation` | A token that changes when rows are found missing, so that every sink in the schema repairs. |
 //! | `ORG:lineage` | A token for the history that the organization's sequences belong to. |
 //! | `ORG:family` | If that lineage began with a restore, a token for the cluster that it descends from. |
-//! | `ORG:takeover` | A token for the latest change of lineage, or 0 once no rows from before it remain. |
+//! | `ORG:takeover` | A token for the latest unrelated lineage that was replaced, -1 after a restore, or 0 once no rows from before remain. |
 //! | `ORG:retired:LINEAGE` | -1 if another lineage has replaced this one. |
 //!
 //! A missing row reads as 0. Tokens are negative, so that they aren't mistaken for sequences.
@@ -97,7 +97,7 @@ pub(super) async fn renew_all_generations(sql: &Sql) -> Result<(), Failure> {
 
 /// Returns a new token. Unlike a counter, it doesn't repeat after a restore.
 pub(super) fn random_token() -> i64 {
-    fastrand::i64(..0)
+    fastrand::i64(..-1)
 }
 
 /// Returns the token for a lineage.

@@ -6,7 +6,8 @@
 //!
 //! After a restore, the sequences up to the backup's are this gateway's own, and higher ones mark rows that are newer
 //! than its documents. Those rows keep a sequence that is above the backup's and below every new one. So a snapshot
-//! doesn't roll them back, and the next change from a device overwrites them.
+//! doesn't roll them back, and the next change from a device overwrites them. No row needs to be written again, so the
+//! sink continues from its cursor. A repair by snapshots would replace the changes that devices have brought since.
 
 use peat_gateway_state::record::raised_at_least;
 
@@ -14,6 +15,9 @@ use super::positions::{self, Key};
 use super::sql::{Sql, column};
 use crate::lineage::Ancestry;
 use crate::sinks::Failure;
+
+/// The value of [`Key::Takeover`] if the only rows from before it are newer than the backup.
+pub(super) const AFTER_RESTORE: i64 = -1;
 
 const HISTORY: &str = "
     SELECT EXISTS (SELECT FROM {schema}.documents WHERE org_id = $1),
@@ -117,9 +121,14 @@ impl Claim<'_> {
         loop {
             sql.begin().await?;
             positions::lock(sql, &[Key::Generation(org)]).await?;
-            let [owner, retired, family] = positions::read(
+            let [owner, retired, family, takeover] = positions::read(
                 sql,
-                [Key::Lineage(org), Key::Retired(org, lineage), Key::Family(org)],
+                [
+                    Key::Lineage(org),
+                    Key::Retired(org, lineage),
+                    Key::Family(org),
+                    Key::Takeover(org),
+                ],
             )
             .await?;
             let own_family = (Key::Family(org), self.restored.unwrap_or_default().family);
@@ -153,13 +162,14 @@ impl Claim<'_> {
             if let Some(last) = page.first() {
                 after = Some((column(last, 0)?, column(last, 1)?));
             } else {
-                let takeover = if after.is_some() { positions::random_token() } else { 0 };
-                let values = [
-                    (Key::Lineage(org), lineage),
-                    own_family,
-                    (Key::Takeover(org), takeover),
-                    (Key::Generation(org), positions::random_token()),
-                ];
+                let mut values = vec![(Key::Lineage(org), lineage), own_family];
+                if related.is_none() {
+                    let takeover = if after.is_some() { positions::random_token() } else { 0 };
+                    values.push((Key::Takeover(org), takeover));
+                    values.push((Key::Generation(org), positions::random_token()));
+                } else if after.is_some() && takeover == 0 {
+                    values.push((Key::Takeover(org), AFTER_RESTORE));
+                }
                 positions::write(sql, &values).await?;
             }
             sql.commit().await?;
