@@ -25,6 +25,7 @@ mod older_sinks;
 mod outages;
 mod postgres_cleanup;
 mod postgres_connections;
+mod postgres_failover;
 mod postgres_repairs;
 mod postgres_tables;
 mod presence;

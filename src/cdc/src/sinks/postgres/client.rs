@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use super::config::PostgresSink;
 use super::connector::Connector;
 use super::documents::{Event, Writer};
+use super::fence::Fence;
 use super::monitor::{Monitor, Written};
 use super::positions::{self, Key};
 use super::sql::{Sql, outage};
@@ -31,6 +32,8 @@ struct Database {
     documents: Documents,
     /// `None` if the destination can't be repaired.
     monitor: Option<Monitor>,
+    /// `None` outside delivery.
+    fence: Option<Fence>,
     /// What the database could store at the latest connection.
     charset: Mutex<Arc<Charset>>,
 }
@@ -54,6 +57,7 @@ impl Open for PostgresSink {
             payload: context.payload,
             documents: Arc::clone(&context.documents),
             monitor: Monitor::new(context, &self.schema),
+            fence: context.lineage.as_ref().map(|lineage| Fence::new(lineage, context.epoch)),
             charset: Mutex::default(),
         };
         Ok(database.into_destination())
@@ -66,7 +70,11 @@ impl Server for Database {
     type Connection = Connection;
 
     async fn connect(&self) -> Result<Connection, Failure> {
-        let sql = Sql::new(self.connector.connect().await?, &self.schema);
+        let mark = self.fence.map(Fence::mark).unwrap_or_default();
+        let sql = Sql::new(self.connector.connect().await?, &self.schema, &mark);
+        if let Some(fence) = self.fence {
+            fence.end_former(&sql).await;
+        }
         let tables = self.prepare(&sql).await.map_err(outage)?;
         Ok(Connection { sql, tables, is_filled: false, is_erasure_checked: false })
     }

@@ -13,7 +13,7 @@ use super::errors::{response, sqlstate, summary};
 use crate::sinks::session::with_timeout;
 use crate::sinks::{Failure, FailureClass};
 
-/// Begins a transaction. A stalled leader must not block its successor by holding a lock, and an acknowledged batch
+/// Begins a transaction. A stalled writer that no successor ends must not hold its locks indefinitely, and an acknowledged batch
 /// must be durable even if the server defaults to asynchronous commit.
 const BEGIN: &str = "
     BEGIN ISOLATION LEVEL READ COMMITTED;
@@ -26,6 +26,8 @@ const BEGIN: &str = "
 /// In a statement, `{schema}` stands for the schema. All parameters are text. `attempt` completes "could not …".
 pub(super) struct Sql {
     link: Link,
+    /// The statements that begin a transaction.
+    begin: String,
     /// The schema's name, as it appears in messages.
     pub(super) schema: String,
     /// The schema's name as a quoted identifier.
@@ -33,10 +35,11 @@ pub(super) struct Sql {
 }
 
 impl Sql {
-    /// Wraps a connection.
-    pub(super) fn new(link: Link, schema: &str) -> Self {
+    /// Wraps a connection. Each transaction starts with the statement `mark`, which may be empty.
+    pub(super) fn new(link: Link, schema: &str, mark: &str) -> Self {
         Self {
             link,
+            begin: format!("{BEGIN}; {mark}"),
             schema: schema.to_owned(),
             quoted: format!("\"{}\"", schema.replace('"', "\"\"")),
         }
@@ -44,7 +47,7 @@ impl Sql {
 
     /// Begins a transaction.
     pub(super) async fn begin(&self) -> Result<(), Failure> {
-        self.script("begin a transaction", BEGIN).await.map_err(outage)
+        self.script("begin a transaction", &self.begin).await.map_err(outage)
     }
 
     /// Commits the transaction. A deferred constraint may still reject a row.
