@@ -1,11 +1,12 @@
-//! `cluster verify`: waits until a cluster is complete and healthy.
+//! `cluster verify`: waits until a cluster is complete and its nodes are healthy.
 
 use std::time::Duration;
 
 use clap::Args;
-use peat_gateway_api_types::{HealthStatus, MemberHealth};
+use peat_gateway_api_types::MemberHealth;
 use peat_gateway_client::{Client, requests};
 use peat_gateway_config::duration::seconds_within;
+use peat_gateway_host::problems::{Concern, ProblemKind};
 
 use crate::{Failure, wait};
 
@@ -57,8 +58,35 @@ fn describe_unhealthy(one: &MemberHealth) -> Option<String> {
         return Some(format!("{name} doesn't respond: {problem}"));
     };
     let alarms = health.alarms.iter().map(|alarm| &alarm.detail);
-    let reasons: Vec<_> =
-        health.reason.iter().chain(alarms).chain(&health.problems).cloned().collect();
-    let is_healthy = health.status == HealthStatus::Ok && reasons.is_empty();
-    (!is_healthy).then(|| format!("{name} is degraded: {}", reasons.join("; ")))
+    let is_of_nodes =
+        |entry: &&String| ProblemKind::of_health_entry(entry).guide.concern == Concern::Nodes;
+    let problems = health.problems.iter().filter(is_of_nodes);
+    let reasons: Vec<_> = health.reason.iter().chain(alarms).chain(problems).cloned().collect();
+    (!reasons.is_empty()).then(|| format!("{name} is degraded: {}", reasons.join("; ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use peat_gateway_host::problems::Problem;
+    use serde_json::json;
+
+    use super::*;
+
+    fn fails_for(entry: &str) -> bool {
+        let health = json!({"status": "degraded", "version": "0", "problems": [entry]});
+        let member = json!({"node_id": "1", "name": "gw-1", "health": health});
+        describe_unhealthy(&serde_json::from_value(member).unwrap()).is_some()
+    }
+
+    #[test]
+    fn neither_a_tenants_problem_nor_the_callers_token_fails_a_node() {
+        let fails = |kind| fails_for(&Problem::new(kind, "sinks: a cause".into()).to_string());
+        for kind in ProblemKind::ALL.iter().copied() {
+            let is_tenants = kind.is_summary() || kind.guide.permission != "cluster:read";
+            assert!(!is_tenants || !fails(kind), "{}", kind.name);
+        }
+        assert!(!fails(ProblemKind::ADMIN_TOKEN_USED) && !fails(ProblemKind::IDENTITY_PROVIDERS));
+        assert!(fails(ProblemKind::KEYS) && fails(ProblemKind::OTHER_CLUSTER));
+        assert!(fails_for("of_a_later_release: a cause"));
+    }
 }

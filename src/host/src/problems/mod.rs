@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use details::{Details, INVALID_CERTIFICATES};
 pub use diagnosis::Diagnosis;
-pub use kind::{Guide, ProblemKind, Scope};
+pub use kind::{Concern, Guide, ProblemKind, Scope};
 
 use crate::clock::unix_ms;
 
