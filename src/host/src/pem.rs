@@ -27,6 +27,10 @@ use crate::saved_text::is_invisible;
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// What surrounds a marker, such as `BEGIN CERTIFICATE`.
 const DASHES: &str = "-----";
+/// The start of the encoded identifier of each of PKCS #7's content types.
+const PKCS7_OID: &[u8] = &[0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x07];
+/// A container's content type starts within this many bytes.
+const CONTAINER_HEADER_BYTES: usize = 16;
 /// Section names that may appear in errors. Any other name might be part of a corrupt key.
 const KNOWN_SECTIONS: &[&str] = &[
     "CERTIFICATE",
@@ -87,11 +91,15 @@ pub enum ParseError {
     #[error("a PEM section in this file has no end marker: the file is truncated")]
     Truncated,
     /// The bytes are not an X.509 certificate.
-    #[error("the certificate can't be read: {reason}")]
-    InvalidCertificate {
-        /// The X.509 parser's message.
-        reason: String,
-    },
+    #[error("the certificate can't be read, because it isn't valid X.509{0}")]
+    InvalidCertificate(OtherContent),
+}
+
+impl ParseError {
+    /// Describes bytes that the X.509 parser has rejected. Its own message names only ASN.1 tags.
+    pub fn invalid_certificate(der: &[u8]) -> Self {
+        Self::InvalidCertificate(OtherContent::container(der).unwrap_or(OtherContent::Unknown))
+    }
 }
 
 /// What a file contains instead of the expected section. Displays as the suffix of a [`ParseError`].
@@ -101,6 +109,10 @@ pub enum OtherContent {
     Sections(Vec<&'static str>),
     /// A binary (DER) certificate or key.
     Der,
+    /// A chain in a PKCS #7 container, as Windows CAs write it.
+    Pkcs7,
+    /// A certificate and its key in a PKCS #12 container.
+    Pkcs12,
     /// Nothing recognizable.
     Unknown,
 }
@@ -111,11 +123,25 @@ impl OtherContent {
         let names = Vec::from_iter(KNOWN_SECTIONS.iter().copied().filter(is_present));
         if !names.is_empty() {
             Self::Sections(names)
+        } else if text.contains("BEGIN PKCS7") {
+            Self::Pkcs7
+        } else if let Some(container) = Self::container(file) {
+            container
         } else if file.starts_with(&[0x30, 0x82]) {
             // Every DER-encoded certificate and key starts with these bytes.
             Self::Der
         } else {
             Self::Unknown
+        }
+    }
+
+    /// Recognizes a container by the content type in its header (RFC 2315, section 14; RFC 7292, section 4).
+    pub fn container(der: &[u8]) -> Option<Self> {
+        let mut header = der.windows(PKCS7_OID.len() + 1).take(CONTAINER_HEADER_BYTES);
+        match header.find_map(|bytes| bytes.strip_prefix(PKCS7_OID))? {
+            [1] => Some(Self::Pkcs12),
+            [2] => Some(Self::Pkcs7),
+            _ => None,
         }
     }
 }
@@ -127,6 +153,11 @@ impl fmt::Display for OtherContent {
             Self::Der => {
                 formatter.write_str("; it is in binary form (DER), convert it with openssl")
             }
+            Self::Pkcs7 => formatter.write_str(
+                "; it is PKCS #7, convert it: openssl pkcs7 -print_certs -in OLD -out NEW, with -inform DER if it is binary",
+            ),
+            Self::Pkcs12 => formatter
+                .write_str("; it is PKCS #12, convert it: openssl pkcs12 -nodes -in OLD -out NEW"),
             Self::Unknown => Ok(()),
         }
     }
@@ -221,7 +252,7 @@ fn normalize(pem: &[u8]) -> Result<Zeroizing<String>, ParseError> {
 /// The bytes are not an X.509 certificate.
 pub fn validity_period(certificate: &CertificateDer<'_>) -> Result<Range<SystemTime>, ParseError> {
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate)
-        .map_err(|error| ParseError::InvalidCertificate { reason: error.to_string() })?;
+        .map_err(|_| ParseError::invalid_certificate(certificate))?;
     let time = |at: x509_parser::time::ASN1Time| {
         SystemTime::UNIX_EPOCH + Duration::from_secs(u64::try_from(at.timestamp()).unwrap_or(0))
     };

@@ -106,7 +106,7 @@ fn an_unusable_ca_is_rejected_with_the_reason() {
         ("old.pem", "old", "has expired"),
         ("chain.pem", "sub", "has expired"),
         ("large.pem", "large", "isn't supported"),
-        ("narrow.pem", "narrow", "NameConstraintViolation"),
+        ("narrow.pem", "narrow", "name constraint violation"),
     ] {
         home.rejects(&format!("--dir site a.example.com --ca {ca} --ca-key {key}.key"), 4, reason);
     }
@@ -194,4 +194,31 @@ fn a_renewal_never_replaces_the_operators_certificate_with_a_generated_one() {
     assert_eq!(home.read("third/nodes/a/api.pem"), home.read("a.pem"));
     assert_ne!(home.read("third/nodes/a/peer.pem"), home.read("second/nodes/a/peer.pem"));
     assert_eq!(home.read("third/peer-ca.pem"), home.read("first/peer-ca.pem"));
+}
+
+#[test]
+fn a_container_or_an_unsupported_signature_is_named() {
+    let home = Workstation::new();
+    openssl(
+        &home,
+        "sign root root $CA; sign a root subjectAltName=DNS:a
+         openssl crl2pkcs7 -nocrl -certfile root.pem -out chain.p7b
+         sed s/PKCS7/CERTIFICATE/ chain.p7b > chain.cer
+         openssl pkcs7 -in chain.p7b -outform DER -out chain.der
+         openssl pkcs12 -export -in a.pem -inkey a.key -passout pass: -out a.pfx
+         openssl x509 -in a.pem -CA root.pem -CAkey root.key -sha224 -out weak.pem
+         sed 2d a.pem > cut.pem",
+    );
+    for (ca, certificate, key, reason) in [
+        ("chain.p7b", "a.pem", "a.key", "PKCS #7"),
+        ("chain.cer", "a.pem", "a.key", "PKCS #7"),
+        ("chain.der", "a.pem", "a.key", "PKCS #7"),
+        ("root.pem", "a.pfx", "a.key", "PKCS #12"),
+        ("root.pem", "a.pem", "a.pfx", "PKCS #12"),
+        ("root.pem", "weak.pem", "a.key", "signed with ecdsa-with-SHA224"),
+        ("root.pem", "cut.pem", "a.key", "isn't valid X.509"),
+    ] {
+        let options = format!("--dir box a --ca {ca} --cert {certificate} --key {key}");
+        home.rejects(&options, 4, reason);
+    }
 }

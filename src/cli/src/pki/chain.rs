@@ -10,6 +10,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, RootCertStore};
 use time::OffsetDateTime;
+use x509_parser::der_parser::asn1_rs::{FromDer as _, Oid};
+use x509_parser::objects::{oid_registry, oid2sn};
 use x509_parser::prelude::{ParsedExtension, X509Certificate};
 use zeroize::Zeroizing;
 
@@ -107,8 +109,9 @@ pub(crate) fn parse_certificates(file: &[u8]) -> Result<Certificates, Error> {
 /// Parses a PKCS #8, PKCS #1 or SEC 1 key, in PEM or DER form.
 pub(crate) fn parse_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, Error> {
     match PrivateKeyDer::try_from(file) {
-        Ok(key) => Ok(key.clone_key()),
-        Err(_) => Ok(pem::parse_private_key(file)?),
+        // rustls looks only at the first bytes, and takes a PKCS #12 file for a key.
+        Ok(key) if pem::OtherContent::container(file).is_none() => Ok(key.clone_key()),
+        _ => Ok(pem::parse_private_key(file)?),
     }
 }
 
@@ -193,7 +196,7 @@ fn handshake(
     let name = ServerName::try_from(name).map_err(|_| Error::InvalidName(name.to_owned()))?;
     let mut roots = RootCertStore::empty();
     for ca in trusted {
-        roots.add(ca.clone()).map_err(|error| Error::Rejected(error.to_string()))?;
+        roots.add(ca.clone()).map_err(|error| rejection(error, "keyCertSign"))?;
     }
     let roots = Arc::new(roots);
     let provider = tls::provider();
@@ -211,14 +214,40 @@ fn handshake(
     Ok(())
 }
 
+/// Puts a verifier's error into words. rustls prints many of them as Rust values.
 fn rejection(error: rustls::Error, usage: &'static str) -> Error {
+    use CertificateError::*;
+    let rustls::Error::InvalidCertificate(error) = error else {
+        return Error::Rejected(error.to_string());
+    };
     match error {
-        rustls::Error::InvalidCertificate(
-            CertificateError::UnknownIssuer | CertificateError::BadSignature,
-        ) => Error::Untrusted,
-        rustls::Error::InvalidCertificate(
-            CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. },
-        ) => Error::MissingUsage(usage),
-        other => Error::Rejected(other.to_string()),
+        UnknownIssuer | BadSignature => Error::Untrusted,
+        InvalidPurpose | InvalidPurposeContext { .. } => Error::MissingUsage(usage),
+        UnsupportedSignatureAlgorithmContext { signature_algorithm_id, .. }
+        | UnsupportedSignatureAlgorithmForPublicKeyContext { signature_algorithm_id, .. } => {
+            Error::UnsupportedSignature(algorithm_name(&signature_algorithm_id))
+        }
+        Other(other) => Error::Rejected(in_words(&other.0.to_string())),
+        other => Error::Rejected(in_words(&other.to_string())),
     }
+}
+
+fn algorithm_name(identifier: &[u8]) -> String {
+    let Ok((_, oid)) = Oid::from_der(identifier) else { return "an unknown algorithm".to_owned() };
+    oid2sn(&oid, oid_registry()).map_or_else(|_| oid.to_id_string(), str::to_owned)
+}
+
+/// Turns the name of a variant, such as `NameConstraintViolation`, into words. A sentence stays as it is.
+fn in_words(text: &str) -> String {
+    if !text.starts_with(char::is_uppercase) {
+        return text.to_owned();
+    }
+    let mut words = String::new();
+    for letter in text.chars().take_while(char::is_ascii_alphanumeric) {
+        if letter.is_uppercase() && !words.is_empty() {
+            words.push(' ');
+        }
+        words.push(letter.to_ascii_lowercase());
+    }
+    words
 }

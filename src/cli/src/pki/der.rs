@@ -13,11 +13,14 @@ const PEM_LINE_BYTES: usize = 48;
 
 /// Parses a certificate.
 pub(super) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, ParseError> {
-    x509_parser::parse_x509_certificate(der).map(|(_, parsed)| parsed).map_err(invalid)
+    x509_parser::parse_x509_certificate(der)
+        .map(|(_, parsed)| parsed)
+        .map_err(|_| ParseError::invalid_certificate(der))
 }
 
 /// Returns the encodings of a sequence's elements.
 pub(super) fn elements(sequence: &[u8]) -> Result<Vec<&[u8]>, ParseError> {
+    let invalid = |_| ParseError::invalid_certificate(sequence);
     let mut rest = Any::from_der(sequence).map_err(invalid)?.1.data;
     let mut found = Vec::new();
     while !rest.is_empty() {
@@ -45,10 +48,6 @@ pub(super) fn pem(label: &str, der: &[u8]) -> String {
     let body: String =
         der.chunks(PEM_LINE_BYTES).map(|line| STANDARD.encode(line) + "\n").collect();
     format!("-----BEGIN {label}-----\n{body}-----END {label}-----\n")
-}
-
-fn invalid(error: impl ToString) -> ParseError {
-    ParseError::InvalidCertificate { reason: error.to_string() }
 }
 
 #[cfg(test)]

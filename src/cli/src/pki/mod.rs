@@ -96,6 +96,12 @@ pub enum Error {
         "no trusted CA has signed the certificate, or its intermediate certificates are missing"
     )]
     Untrusted,
+    /// TLS can't verify a signature in the chain.
+    #[error(
+        "the certificate or one of its CAs is signed with {0}, which isn't supported with its issuer's key; have it \
+         signed with SHA-256 or SHA-384"
+    )]
+    UnsupportedSignature(String),
     /// TLS rejects the certificate for another reason, such as a name constraint.
     #[error("TLS would reject the certificate: {0}")]
     Rejected(String),
