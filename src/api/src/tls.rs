@@ -90,8 +90,7 @@ struct Files {
 /// One loaded version of the files.
 struct Loaded {
     server: Arc<ServerConfig>,
-    /// When the certificate expires.
-    expires: SystemTime,
+    validity: std::ops::Range<SystemTime>,
     digest: [u8; 32],
 }
 
@@ -136,7 +135,12 @@ impl ServerCertificate {
 
     /// When the certificate expires.
     pub fn expires(&self) -> SystemTime {
-        self.current().expires
+        self.current().validity.end
+    }
+
+    /// When the certificate became valid.
+    pub fn valid_from(&self) -> SystemTime {
+        self.current().validity.start
     }
 
     /// Performs the TLS handshake with a client. The caller enforces the timeout.
@@ -220,8 +224,7 @@ impl Contents {
             error => CertificateError::UnusableKey { key: files.key.clone(), error },
         })?;
         server.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
-        let loaded =
-            Loaded { server: Arc::new(server), expires: validity.end, digest: self.digest() };
+        let loaded = Loaded { server: Arc::new(server), validity, digest: self.digest() };
         Ok((loaded, time_check))
     }
 }

@@ -206,7 +206,7 @@ fn a_container_or_an_unsupported_signature_is_named() {
          sed s/PKCS7/CERTIFICATE/ chain.p7b > chain.cer
          openssl pkcs7 -in chain.p7b -outform DER -out chain.der
          openssl pkcs12 -export -in a.pem -inkey a.key -passout pass: -out a.pfx
-         openssl x509 -in a.pem -CA root.pem -CAkey root.key -sha224 -out weak.pem
+         openssl req -new -key a.key -subj /CN=a | openssl x509 -req -extfile a.ext -CA root.pem -CAkey root.key -sha224 -out weak.pem
          sed 2d a.pem > cut.pem",
     );
     for (ca, certificate, key, reason) in [
@@ -221,4 +221,32 @@ fn a_container_or_an_unsupported_signature_is_named() {
         let options = format!("--dir box a --ca {ca} --cert {certificate} --key {key}");
         home.rejects(&options, 4, reason);
     }
+}
+
+#[test]
+fn a_renewal_remembers_that_a_ca_is_only_for_the_api() {
+    let home = Workstation::new();
+    openssl(&home, "sign root root $CA; sign web web $CA");
+    home.prepare("--dir first a --ca root.pem --ca-key root.key --for-peers");
+    home.prepare("--from first --dir second --ca web.pem --ca-key web.key --api-only");
+    home.prepare("--from second --dir third --ca-key web.key");
+    home.shell("openssl verify -CAfile web.pem third/nodes/a/api.pem");
+    assert_eq!(home.read("third/nodes/a/peer.pem"), home.read("first/nodes/a/peer.pem"));
+}
+
+#[test]
+fn the_apis_certificates_meet_apples_limit_unless_a_lifetime_is_chosen() {
+    let home = Workstation::new();
+    let days = |file: &str| -> f64 {
+        let time = |end: &str| {
+            let date = format!("openssl x509 -noout -{end}date -in {file} | cut -d= -f2");
+            home.shell(&format!("date +%s -d \"$({date})\"")).trim().parse::<f64>().unwrap()
+        };
+        (time("end") - time("start")) / 86_400.0
+    };
+    assert!(!home.prepare("--dir box a").stderr.contains("825"));
+    assert!((824.0..=825.0).contains(&days("box/nodes/a/api.pem")));
+    assert!(days("box/nodes/a/peer.pem") > 3649.0);
+    assert!(home.prepare("--from box --dir long --valid-for 1000d").stderr.contains("825 days"));
+    assert!(days("long/nodes/a/api.pem") > 999.0);
 }

@@ -77,6 +77,7 @@ fn invalid_arguments_are_rejected_before_anything_is_written() {
         ("a --backup-dir nfs://server/backups", "isn't supported"),
         ("a --kek-file short", "kek"),
         ("a --admin-token-file short", "admin_token"),
+        ("a --api-port 7400", "for each other"),
         ("a --valid-for 365", "at least one day"),
         ("a --from nowhere", "has no cluster.toml"),
     ] {
@@ -181,10 +182,15 @@ fn a_later_directory_keeps_the_secrets_options_and_edits_and_only_joins() {
 #[test]
 fn a_bucket_gets_its_credentials_and_no_writable_path() {
     let home = Workstation::new();
-    home.shell("echo '[default]' > aws");
+    for unusable in ["", "[default]", "[other]\nkey = a", "[default]\n[other]\nkey = a"] {
+        fs::write(home.path("aws"), unusable).unwrap();
+        home.rejects("--dir box a --aws-credentials aws", 4, "needs a [default] profile");
+    }
+    let credentials = "[default]\r\naws_access_key_id = a\r\naws_secret_access_key = b\n";
+    fs::write(home.path("aws"), credentials).unwrap();
     home.prepare("--dir box a --backup-dir s3://backups/a?region=eu-west-1 --aws-credentials aws");
     home.prepare("--from box --dir grown b c");
-    assert_eq!(home.read("grown/nodes/c/aws-credentials"), "[default]\n");
+    assert_eq!(home.read("grown/nodes/c/aws-credentials"), credentials);
     let unit = home.read("grown/nodes/c/service.conf");
     assert!(
         unit.ends_with(

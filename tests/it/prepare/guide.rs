@@ -203,3 +203,24 @@ fn the_installer_loses_neither_a_key_nor_a_change_on_the_node() {
         rejects("--force", "/etc/peat-gateway/kek is another cluster's key");
     });
 }
+
+#[test]
+fn the_packaged_service_moves_to_port_443_and_later_nodes_follow() {
+    let name = "the_packaged_service_moves_to_port_443_and_later_nodes_follow";
+    scenario(&format!("{}::{name}", module_path!()), 1, |network| async move {
+        let site = Site::boot(&network);
+        site.operator.run(
+            "peat-gateway prepare --dir box gw-1.example.com
+             peat-gateway prepare --from box --dir web --api-port 443
+             peat-gateway prepare --from web --dir grown gw-2.example.com --no-context
+             grep -F '[::]:443' grown/nodes/gw-2.example.com/config.toml
+             scp -r web/nodes/gw-1.example.com gw-1.example.com:prepared",
+        );
+        site.servers[0].run(&format!(
+            "{INSTALL_PACKAGE}; {INSTALL}; sudo systemctl start peat-gateway
+             firewall-cmd --permanent --add-port=443/tcp; firewall-cmd --reload"
+        ));
+        site.operator.run("peat-gateway cluster verify --voters 1");
+        site.operator.run("peat-gateway org list --url https://gw-1.example.com --context box");
+    });
+}

@@ -19,6 +19,9 @@ use crate::pki::chain::{self, Certificates, Identity, Verified};
 use crate::pki::{self, Ca, Purpose};
 
 const HEADING: &str = "Existing CA or certificates";
+/// The default lifetime of the API's certificates. Apple's systems reject more than 825 days, even from a private CA
+/// (support.apple.com/103769), and a certificate is backdated.
+pub(super) const API_LIFETIME: Duration = Duration::days(824);
 
 /// The options that supply a CA or certificates.
 #[derive(Args, Debug)]
@@ -51,7 +54,12 @@ impl Options {
         let has_own_ca = previous.map_or(is_adopted, |previous| {
             !previous.files.contains_key(&ca_key_name(Purpose::Peer))
         });
-        self.for_peers || (has_own_ca && !self.api_only)
+        self.for_peers || (has_own_ca && !self.is_api_only(previous))
+    }
+
+    fn is_api_only(&self, previous: Option<&Directory>) -> bool {
+        let was_chosen = previous.is_some_and(|previous| previous.manifest.api_only);
+        self.api_only || (was_chosen && !self.for_peers)
     }
 }
 
@@ -75,6 +83,7 @@ pub(super) fn add(
     if previous.is_none() {
         check_complete(options)?;
     }
+    new.manifest.api_only = options.is_api_only(previous);
     let nothing = Given::default();
     let for_peers = if options.applies_to_peers(previous, is_adopted) { &given } else { &nothing };
     let api = Source::new(Purpose::Api, &given, previous, new)?.add_to_nodes(new)?;
@@ -182,6 +191,7 @@ impl<'a> Source<'a> {
     fn add_to_nodes(&self, new: &mut Directory) -> Result<OffsetDateTime, Failure> {
         let manifest = &new.manifest;
         let lifetime = manifest.valid_for_secs.map(|secs| Duration::seconds_f64(secs as f64));
+        let lifetime = lifetime.or_else(|| (self.purpose == Purpose::Api).then_some(API_LIFETIME));
         let mut expiries = Vec::new();
         for host in &manifest.nodes {
             let mut names = vec![host.to_string()];

@@ -51,7 +51,7 @@ pub(super) fn save(mut all: Contexts, new: &Directory) -> Result<(), Failure> {
     }
     let token = parse_token(&String::from_utf8_lossy(&new.files[ADMIN_TOKEN]))?;
     let context = all.contexts.entry(name.clone()).or_default();
-    context.urls = new.manifest.nodes.iter().map(node::url).collect();
+    context.urls = new.manifest.nodes.iter().map(|host| node::url(host, &new.manifest)).collect();
     context.token = Some(token.expose().to_owned());
     context.ca = Some(ca);
     all.write(&Process)

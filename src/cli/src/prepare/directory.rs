@@ -24,6 +24,7 @@ use super::{invalid, rejected};
 use crate::{Exit, Failure, pki};
 
 const MANIFEST: &str = "cluster.toml";
+const DEFAULT_API_PORT: u16 = 8080;
 pub(super) const NODES: &str = "nodes";
 
 pub(super) type Content = Zeroizing<Vec<u8>>;
@@ -38,6 +39,16 @@ pub(super) struct Manifest {
     pub(super) nodes: Vec<Host>,
     pub(super) api_names: Vec<Host>,
     pub(super) valid_for_secs: Option<u64>,
+    pub(super) api_port: Option<u16>,
+    /// Whether the operator's CA and certificates are only for the API.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) api_only: bool,
+}
+
+impl Manifest {
+    pub(super) fn api_port(&self) -> u16 {
+        self.api_port.unwrap_or(DEFAULT_API_PORT)
+    }
 }
 
 /// The content of a prepared directory.

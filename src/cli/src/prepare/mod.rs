@@ -55,13 +55,16 @@ pub struct Arguments {
     /// Further name or address in the API's certificates, such as a load balancer's; can be repeated
     #[arg(long, value_name = "HOST")]
     api_name: Vec<String>,
+    /// TCP port of the API and the admin UI, such as 443 [default: 8080]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    api_port: Option<u16>,
     /// Directory on the nodes, or s3://BUCKET/PREFIX, for hourly backups [default: /var/lib/peat-gateway/backups]
     #[arg(long, value_name = "LOCATION")]
     backup_dir: Option<String>,
     /// AWS credentials file with a default profile, for a bucket
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     aws_credentials: Option<PathBuf>,
-    /// Lifetime of issued certificates, such as 365d [default: until the CA expires, up to ten years]
+    /// Lifetime of issued certificates, such as 365d [default: 824 days for the API, and until the CA expires between nodes]
     #[arg(long, value_name = "TIME", value_parser = seconds_within(1..=3650 * DAY_SECS))]
     valid_for: Option<u64>,
     /// Name of the context to save [default: the name of the first prepared directory]
@@ -108,7 +111,7 @@ pub fn run(arguments: &Arguments) -> Result<(), Failure> {
     let mut configs = Vec::new();
     for host in &new.manifest.nodes {
         let files = new.nodes.entry(host.clone()).or_default();
-        configs.push(node::add(host, &new.manifest.nodes, &settings, previous, files)?);
+        configs.push(node::add(host, &new.manifest, &settings, previous, files)?);
     }
 
     let has_context = !arguments.no_context;
@@ -159,6 +162,10 @@ fn manifest(
         )));
     }
     manifest.valid_for_secs = arguments.valid_for.or(manifest.valid_for_secs);
+    manifest.api_port = arguments.api_port.or(manifest.api_port);
+    if manifest.api_port() == node::PEER_PORT {
+        return Err(invalid("the nodes use that --api-port for each other; choose another"));
+    }
     if let Some(name) = &arguments.context {
         manifest.context.clone_from(name);
     } else if previous.is_none() {
@@ -213,12 +220,26 @@ fn add_secrets(
     }
     let mut shared = new.files.clone();
     if let Some(file) = &arguments.aws_credentials {
-        shared.insert(node::AWS_CREDENTIALS.to_owned(), read_text(file)?);
+        shared.insert(node::AWS_CREDENTIALS.to_owned(), read_aws_credentials(file)?);
     }
     for host in &new.manifest.nodes {
         new.nodes.insert(host.clone(), shared.clone());
     }
     Ok(())
+}
+
+/// Reads a credentials file. With an empty one, the backups would fail only once the nodes run.
+fn read_aws_credentials(path: &Path) -> Result<Content, Failure> {
+    let file = read_text(path)?;
+    let lines = file.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+    let profile = lines.skip_while(|line| !line.starts_with(b"[default]")).skip(1);
+    if profile.take_while(|line| !line.starts_with(b"[")).any(|line| line.contains(&b'=')) {
+        return Ok(file);
+    }
+    Err(rejected(format!(
+        "could not use {}: it needs a [default] profile, usually with aws_access_key_id and aws_secret_access_key",
+        path.display()
+    )))
 }
 
 /// Reads a text file in any common encoding, and returns it as UTF-8 with one final line break.

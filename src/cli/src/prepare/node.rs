@@ -9,12 +9,11 @@ use peat_gateway_config::{BucketUrl, Config, Environment, Flags};
 use peat_gateway_host::saved_text::decode;
 use toml::{Table, Value, toml};
 
-use super::directory::{Directory, Files, content, node_path};
+use super::directory::{Directory, Files, Manifest, content, node_path};
 use super::host::Host;
 use super::{invalid, rejected};
 use crate::Failure;
 
-pub(super) const API_PORT: u16 = 8080;
 pub(super) const PEER_PORT: u16 = 7400;
 pub(super) const MESH_PORT: u16 = 11204;
 /// Number of mesh ports that the firewall opens: one for each formation in an organization's default quota.
@@ -44,13 +43,15 @@ pub(super) struct Settings {
 /// Adds a node's remaining files to those in `files`, and returns its configuration.
 pub(super) fn add(
     host: &Host,
-    hosts: &[Host],
+    manifest: &Manifest,
     settings: &Settings,
     previous: Option<&Directory>,
     files: &mut Files,
 ) -> Result<Table, Failure> {
+    let hosts = &manifest.nodes;
     // The operator's additions can name files and features that only the node has, so they aren't validated here.
     let mut config = defaults();
+    set_api_address(&mut config, host, manifest);
     set_addresses(&mut config, host);
     set_cluster(&mut config, host, hosts, settings, previous);
     validate(&config, files)?;
@@ -58,6 +59,9 @@ pub(super) fn add(
         let is_new = !previous.nodes.contains_key(host);
         let model = if is_new { &previous.manifest.nodes[0] } else { host };
         config = read_config(previous, model)?;
+        if is_new || manifest.api_port != previous.manifest.api_port {
+            set_api_address(&mut config, host, manifest);
+        }
         if is_new {
             set_addresses(&mut config, host);
         }
@@ -110,16 +114,22 @@ fn defaults() -> Table {
     config
 }
 
-fn set_addresses(config: &mut Table, host: &Host) {
+fn bind_address(host: &Host, port: u16) -> Value {
     // `[::]` includes IPv4, and also works on a machine without IPv6.
     let address = host.loopback().unwrap_or_else(|| Ipv6Addr::UNSPECIFIED.into());
-    let bind = |port| Value::from(SocketAddr::new(address, port).to_string());
+    SocketAddr::new(address, port).to_string().into()
+}
+
+fn set_api_address(config: &mut Table, host: &Host, manifest: &Manifest) {
     let gateway = section(config, "gateway");
-    gateway.insert("bind".into(), bind(API_PORT));
-    gateway.insert("http_advertise".into(), url(host).into());
+    gateway.insert("bind".into(), bind_address(host, manifest.api_port()));
+    gateway.insert("http_advertise".into(), url(host, manifest).into());
+}
+
+fn set_addresses(config: &mut Table, host: &Host) {
     let cluster = section(config, "cluster");
     cluster.insert("node_name".into(), host.node_name().into());
-    cluster.insert("peer_bind".into(), bind(PEER_PORT));
+    cluster.insert("peer_bind".into(), bind_address(host, PEER_PORT));
     cluster.insert("peer_address".into(), host.with_port(PEER_PORT).into());
     // This must be the same on all nodes, so a further node keeps that of the others.
     let mesh = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), MESH_PORT);
@@ -171,8 +181,8 @@ fn bootstrap(
     (!others.is_empty()).then_some(("join", others))
 }
 
-pub(super) fn url(host: &Host) -> String {
-    format!("https://{}", host.with_port(API_PORT))
+pub(super) fn url(host: &Host, manifest: &Manifest) -> String {
+    format!("https://{}", host.with_port(manifest.api_port()))
 }
 
 fn section<'c>(config: &'c mut Table, name: &str) -> &'c mut Table {

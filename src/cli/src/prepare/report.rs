@@ -5,9 +5,10 @@ use std::path::Path;
 use time::{Duration, OffsetDateTime};
 use toml::Table;
 
+use super::certificates::API_LIFETIME;
 use super::directory::{Directory, NODES, node_path};
 use super::host::Host;
-use super::node::{self, API_PORT, MESH_PORT, MESH_PORTS, PEER_PORT, STATE_DIR};
+use super::node::{self, MESH_PORT, MESH_PORTS, PEER_PORT, STATE_DIR};
 
 /// A certificate that expires within this time causes a warning.
 const EXPIRY_WARNING: Duration = Duration::days(30);
@@ -26,6 +27,7 @@ impl Report<'_> {
     pub(super) fn instructions(&self) -> String {
         let manifest = &self.new.manifest;
         let path = self.new.path.display();
+        let api_port = manifest.api_port();
         let count = manifest.nodes.len();
         let mut text = format!("Prepared {path}, with a directory for each node:\n");
         for host in &manifest.nodes {
@@ -33,7 +35,7 @@ impl Report<'_> {
         }
         text += &format!(
             "\nDevices connect to  {}\nBackups go to       {}\nCertificates expire {}\n\
-             Ports to open       {API_PORT}/tcp for the API, {PEER_PORT}/tcp between nodes, {MESH_PORT}-{}/udp for devices\n",
+             Ports to open       {api_port}/tcp for the API, {PEER_PORT}/tcp between nodes, {MESH_PORT}-{}/udp for devices\n",
             node::advertised(self.config).join(", "),
             node::backup_dir(self.config).unwrap_or("-"),
             self.expires.date(),
@@ -107,6 +109,11 @@ impl Report<'_> {
         }
         if self.expires < OffsetDateTime::now_utc() + EXPIRY_WARNING {
             warnings.push(format!("a certificate or its CA expires on {}", self.expires.date()));
+        }
+        if self.expires > OffsetDateTime::now_utc() + API_LIFETIME + Duration::DAY {
+            warnings.push(
+                "macOS and iOS reject the API's certificates, because they last longer than 825 days".into(),
+            );
         }
         warnings
     }

@@ -34,13 +34,13 @@ fn check(Context { handle, problems, backups, api_certificate, peer_ca, .. }: &C
         );
     };
     let ca_expires = peer_ca.as_deref().and_then(expiry::first_expiration);
+    let api = |one: &ServerCertificate| {
+        (TlsCertificate::Api { valid_from: one.valid_from() }, one.expires())
+    };
     let tls = [
-        (TlsCertificate::Api, api_certificate.as_ref().map(ServerCertificate::expires)),
-        (TlsCertificate::Peer, handle.peer_certificate_expires()),
-        (
-            TlsCertificate::PeerCa,
-            ca_expires.map(|seconds| UNIX_EPOCH + Duration::from_secs(seconds)),
-        ),
+        api_certificate.as_ref().map(api),
+        handle.peer_certificate_expires().map(|expires| (TlsCertificate::Peer, expires)),
+        ca_expires.map(|seconds| (TlsCertificate::PeerCa, UNIX_EPOCH + Duration::from_secs(seconds))),
     ];
     report(ProblemKind::TLS_EXPIRY, expiry::tls_problems(tls));
 

@@ -215,7 +215,7 @@ impl ProblemKind {
             "A sink needs attention", "see `peat-gateway sink status`";
         /// A node's TLS certificate or CA expires soon. The subject says which.
         TLS_EXPIRY = "tls_expiry", Node, Nodes, "cluster:read", "/cluster", ["CertificateExpiring"],
-            "A TLS certificate expires soon", "replace its files, which the node reloads";
+            "A TLS certificate expires soon", "renew it with `peat-gateway prepare --from`, or replace its files, which the node reloads";
         /// An API token or a SCIM token expires soon.
         TOKEN_EXPIRY = "token_expiry", Cluster, Usage, "access:read", "/access", ["TokenExpiring"],
             "A token expires soon", "rotate it, or delete it if it is no longer needed";
