@@ -71,7 +71,7 @@ const BACKOFF: &str = "50ms 100ms 200ms ...500ms";
 /// Enables the rule against an accidental second cluster.
 #[derive(Clone, Copy)]
 struct Guard {
-    has_destination: bool,
+    listing_timeout: Duration,
 }
 
 impl Node {
@@ -91,16 +91,16 @@ impl Node {
     }
 
     /// Like [`Node::start`], but the node looks for evidence of another cluster, and an empty one that finds any doesn't
-    /// serve. Even a single node may therefore bootstrap in the background. With `has_destination`, it first waits for
+    /// serve. Even a single node may therefore bootstrap in the background. It first waits up to `listing_timeout` for
     /// [`Handle::set_clusters_with_backups`](crate::Handle::set_clusters_with_backups).
     ///
     /// # Errors
     /// Same as [`Node::start`].
     pub async fn start_guarded(
         config: ClusterConfig,
-        has_destination: bool,
+        listing_timeout: Duration,
     ) -> Result<Node, StartError> {
-        Self::start_boxed(config, Some(Guard { has_destination })).await
+        Self::start_boxed(config, Some(Guard { listing_timeout })).await
     }
 
     /// An `async fn` is compiled by each crate that awaits it, with that crate's optimizations. This one pulls in all of
@@ -283,7 +283,7 @@ fn other_clusters(
         evidence: Arc::new(evidence),
         may_be_empty: AtomicBool::new(guard.is_some() && index_at_startup == 0),
         has_listener: config.peer_bind.is_some(),
-        has_destination: guard.is_some_and(|guard| guard.has_destination),
+        listing_timeout: guard.map_or(Duration::ZERO, |guard| guard.listing_timeout),
         is_initial_member: matches!(bootstrap_mode, BootstrapMode::WithPeers(_)),
         ignored_file: ignored_file.into(),
     }

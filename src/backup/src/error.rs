@@ -7,6 +7,8 @@ use peat_gateway_cluster::backup::SnapshotError;
 use thiserror::Error;
 use tokio::task::JoinError;
 
+use super::disk::NotMounted;
+
 /// Why a snapshot couldn't be saved, or an old one deleted.
 ///
 /// A cause that is followed by a remedy is part of the message, and therefore not a source.
@@ -27,6 +29,8 @@ pub(super) enum SaveError {
          same ID?"
     )]
     UnexpectedIndex,
+    #[error(transparent)]
+    NotMounted(#[from] NotMounted),
     #[error("a bucket requires a configured key")]
     NoKey,
     #[error("could not back up to {url}")]

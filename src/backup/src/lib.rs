@@ -15,6 +15,7 @@
 mod bucket;
 mod choice;
 mod clusters;
+mod disk;
 mod encryption;
 mod error;
 mod fetch;
@@ -51,6 +52,7 @@ use tracing::{info, warn};
 
 pub use choice::newest_in;
 pub use clusters::clusters_at;
+pub use disk::{NotMounted, SeparateDisk};
 use error::SaveError;
 pub use fetch::{Decrypted, Encrypted};
 use file_time::unix_seconds;
@@ -95,7 +97,7 @@ pub fn start(
     interval.set(i64::try_from(config.backup.interval_s).unwrap_or(i64::MAX));
     let shutdown = CancellationToken::new();
     let retention = Retention::new(directory, &config.gateway.data_dir, handle.index_at_startup());
-    let control = Arc::new(BackupControl::new(directory.clone(), &config.backup, retention));
+    let control = Arc::new(BackupControl::new(directory.clone(), config, retention));
     let schedule = Schedule {
         handle: handle.clone(),
         directory: directory.clone(),
@@ -301,6 +303,7 @@ impl Schedule {
         let keyring = self.keyring.clone();
         let control = self.control.clone();
         move || {
+            control.check_disk()?;
             let Some(url) = url else { return job.save() };
             let keyring = keyring.ok_or(SaveError::NoKey)?;
             let saved = bucket::save(&url, &keyring, job);

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use peat_gateway_api_types::{BackupFailure, BackupFile, BackupStatus};
-use peat_gateway_config as config;
+use peat_gateway_config::Config;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::NodeId;
 use tokio::sync::watch;
 
+use super::disk::{NotMounted, SeparateDisk};
 use super::names::OwnFiles;
 use super::retention::Retention;
 
@@ -36,6 +37,7 @@ impl Progress {
 /// State shared between the schedule and the API.
 pub struct BackupControl {
     directory: PathBuf,
+    disk: Option<SeparateDisk>,
     interval_ms: u64,
     keep: u64,
     pub(super) retention: Arc<Retention>,
@@ -43,15 +45,24 @@ pub struct BackupControl {
 }
 
 impl BackupControl {
-    pub(super) fn new(directory: PathBuf, config: &config::Backup, retention: Retention) -> Self {
-        let interval_ms = config.interval_s.saturating_mul(1000);
+    pub(super) fn new(directory: PathBuf, config: &Config, retention: Retention) -> Self {
+        let interval_ms = config.backup.interval_s.saturating_mul(1000);
         Self {
             directory,
             interval_ms,
-            keep: config.keep,
+            keep: config.backup.keep,
+            disk: SeparateDisk::of(config),
             retention: Arc::new(retention),
             progress: watch::Sender::default(),
         }
+    }
+
+    /// Checks that the backups' disk is mounted, if they need one. Blocks.
+    ///
+    /// # Errors
+    /// It isn't.
+    pub fn check_disk(&self) -> Result<(), NotMounted> {
+        self.disk.as_ref().map_or(Ok(()), SeparateDisk::check)
     }
 
     /// Requests an immediate snapshot. Requests that arrive during a snapshot are all served by the next one.

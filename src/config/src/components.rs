@@ -383,6 +383,9 @@ components! {
         /// Snapshots in a bucket are encrypted. If unset, no snapshots are saved. Nodes can share a location: each node retains and deletes only
         /// its own snapshots.
         dir: Option<PathBuf> = "", "PEAT_BACKUP_DIR", "backup-dir";
+        /// Requires a directory in `dir` to be on a file system other than those of the data and of `/`. While it isn't, its disk
+        /// counts as not mounted: backups fail, and an empty node creates no cluster.
+        separate_disk: bool = "false", "PEAT_BACKUP_SEPARATE_DISK", "backup-separate-disk";
         /// Interval in seconds between snapshots.
         interval_s: u64 = "3600", "PEAT_BACKUP_INTERVAL_S", "backup-interval-s";
         /// Number of snapshots to retain. The oldest is deleted only after a newer one has been read back and verified.

@@ -152,7 +152,7 @@ where
     let stateful_set = StatefulSet::of(&config.cluster)
         .map_err(|error| ServeError::StatefulSet(error.describe()))?;
     let cluster = cluster_config(&config, stateful_set.as_deref());
-    let starting = Node::start_guarded(cluster, config.backup.dir.is_some());
+    let starting = Node::start_guarded(cluster, other_clusters::listing_timeout(&config));
     let starting = AbortOnDropHandle::new(consensus.spawn(starting));
     let mut node = tokio::select! {
         node = starting => node.map_err(start_panicked)??,
@@ -194,7 +194,11 @@ where
     metrics::register(&registry, &handle);
     let problems = api_settings.notices.clone();
     other_clusters::report(&handle, &problems);
-    background.spawn(other_clusters::watch_destination(handle.clone(), config.backup.dir.clone()));
+    background.spawn(other_clusters::watch_destination(
+        handle.clone(),
+        config.backup.dir.clone(),
+        peat_gateway_backup::SeparateDisk::of(&config),
+    ));
     let proxy_names = config.gateway.trusted_proxy_names.clone();
     background.spawn(api_settings.trusted_proxies.clone().follow(proxy_names, problems.clone()));
     if let Some(set) = stateful_set.clone() {

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use peat_gateway_backup::clusters_at;
+use peat_gateway_backup::{SeparateDisk, clusters_at};
 use peat_gateway_cluster::Handle;
-use peat_gateway_config::BucketUrl;
+use peat_gateway_config::{BucketUrl, Config};
 use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::problems::{Problem, ProblemKind, ProblemRegistry};
@@ -16,6 +16,18 @@ const NEW_NODE_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Delay between two other listings of a bucket, where requests cost money.
 const BUCKET_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a new node waits for its backup destination. After that it creates the cluster, so that a site without an
+/// uplink can be installed, and the rule applies as soon as the destination can be read.
+const DESTINATION_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Returns how long a new node waits for a listing of its backups. A disk is part of the site, so the wait for it has no end.
+pub(super) fn listing_timeout(config: &Config) -> Duration {
+    match (&config.backup.dir, SeparateDisk::of(config)) {
+        (None, _) => Duration::ZERO,
+        (Some(_), None) => DESTINATION_TIMEOUT,
+        (Some(_), Some(_)) => Duration::MAX,
+    }
+}
 
 /// Registers the problem's source.
 pub(super) fn report(handle: &Handle, problems: &ProblemRegistry) {
@@ -27,13 +39,22 @@ pub(super) fn report(handle: &Handle, problems: &ProblemRegistry) {
 }
 
 /// Lists the destination, if there is one, for as long as it is polled.
-pub(super) async fn watch_destination(handle: Handle, destination: Option<PathBuf>) {
+pub(super) async fn watch_destination(
+    handle: Handle,
+    destination: Option<PathBuf>,
+    disk: Option<SeparateDisk>,
+) {
     let Some(destination) = destination else { return };
     let is_bucket = matches!(BucketUrl::parse(&destination), Ok(Some(_)));
     let mut has_failed = false;
     loop {
         let listed = destination.clone();
-        let listing = spawn_blocking(move || clusters_at(&listed)).await;
+        let disk = disk.clone();
+        let listing = spawn_blocking(move || {
+            disk.iter().try_for_each(SeparateDisk::check).map_err(std::io::Error::other)?;
+            clusters_at(&listed)
+        })
+        .await;
         let listing = listing.map_err(std::io::Error::other).flatten();
         match &listing {
             Ok(clusters) => handle.set_clusters_with_backups(clusters),

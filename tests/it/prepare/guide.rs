@@ -224,3 +224,59 @@ fn the_packaged_service_moves_to_port_443_and_later_nodes_follow() {
         site.operator.run("peat-gateway org list --url https://gw-1.example.com --context box");
     });
 }
+
+#[test]
+fn a_backup_disk_that_is_not_mounted_is_never_taken_for_an_empty_one() {
+    let name = "a_backup_disk_that_is_not_mounted_is_never_taken_for_an_empty_one";
+    scenario(&format!("{}::{name}", module_path!()), 1, |network| async move {
+        let site = Site::boot(&network);
+        let operator = &site.operator;
+        let server = &site.servers[0];
+        let send = |options: &str| {
+            server.run("rm -rf prepared");
+            operator.run(&format!(
+                "peat-gateway prepare --backup-dir /var/lib/disk/peat {options}; scp -r box/nodes/gw-1.example.com gw-1.example.com:prepared"
+            ));
+        };
+        let mount = "mount --bind /mnt /var/lib/disk";
+        let until = async |line: &str, text: &str| {
+            wait_for(text, TIMEOUT, || {
+                let output = operator.try_run(&format!("peat-gateway {line}"));
+                let has_text = output.stdout.contains(text) || output.stderr.contains(text);
+                std::future::ready(if has_text { Ok(()) } else { Err(output) })
+            })
+            .await;
+        };
+        send("--dir box gw-1.example.com");
+        server.run(&format!("{INSTALL_PACKAGE}; mkdir /var/lib/disk"));
+        server.run("firewall-cmd --permanent --add-port=8080/tcp; firewall-cmd --reload");
+        assert!(server.try_run(INSTALL).failed(1).contains("Mount its disk"));
+        server.run(&format!("{mount}; {INSTALL}; sudo systemctl start peat-gateway"));
+        operator.run("peat-gateway org create acme --retries 30; peat-gateway cluster backups --now");
+
+        // The mount point has a directory that the service could use.
+        server.run("sudo systemctl stop peat-gateway; umount /var/lib/disk");
+        server.run("install -d -o peat-gateway /var/lib/disk/peat; sudo systemctl start peat-gateway");
+        until("problems -o json", "isn't mounted").await;
+        until("cluster backups --now", "isn't mounted").await;
+        server.run("test -z \"$(ls /var/lib/disk/peat)\"");
+
+        // The node's disk is replaced, and the backup is restored before the service has run there.
+        server.run("sudo systemctl stop peat-gateway; rm -r /var/lib/peat-gateway");
+        server.run("sudo systemctl start peat-gateway");
+        until("ready", "check that it is mounted").await;
+        server.run(&format!("sudo systemctl stop peat-gateway; rm -r /var/lib/peat-gateway; {mount}; {INSTALL}"));
+        let error = server.try_run("peat-gateway snapshot restore").failed(2);
+        assert!(error.contains("as its owner"), "{error}");
+        let as_service = "cd /; runuser -u peat-gateway -- peat-gateway snapshot";
+        let error = server.try_run(&format!("{as_service} restore --data-dir /usr/data"));
+        assert!(error.code != 0 && error.stderr.contains("/usr/data"), "{error:?}");
+        server.run(&format!("{as_service} inspect; {as_service} restore; sudo systemctl start peat-gateway"));
+        operator.run("peat-gateway org get acme --retries 30; peat-gateway cluster release --yes");
+
+        server.run("sudo systemctl stop peat-gateway; umount /var/lib/disk");
+        operator.run("mv box old");
+        send("--from old --dir box --backup-on-same-disk");
+        server.run(INSTALL);
+    });
+}

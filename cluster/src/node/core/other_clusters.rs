@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use crate::evidence::Evidence;
 
@@ -13,8 +14,8 @@ pub(crate) struct OtherClusters {
     pub(crate) may_be_empty: AtomicBool,
     /// Whether the node has a peer listener, at which members of another cluster may call it.
     pub(crate) has_listener: bool,
-    /// Whether the node has a backup destination, whose listing it expects.
-    pub(crate) has_destination: bool,
+    /// How long an empty node waits for a listing of its backup destination.
+    pub(crate) listing_timeout: Duration,
     /// Whether another node may bootstrap a cluster with this one, without an operator.
     pub(crate) is_initial_member: bool,
     /// The file with the ignored clusters. The lock orders its writes.

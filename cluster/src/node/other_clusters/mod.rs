@@ -25,9 +25,6 @@ use crate::evidence::{Finding, ShortClusterId, Source};
 
 /// How long a node listens for calls before it creates a cluster alone. Every member pings the others each second.
 const LISTEN_TIME: Duration = Duration::from_millis(1_500);
-/// How long a new node waits for its backup destination. After that it creates the cluster, so that a site without an
-/// uplink can be installed, and the rule applies as soon as the destination can be read.
-const DESTINATION_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of findings that a message describes. The remedy names all clusters.
 const DESCRIBED_MAX: usize = 4;
 
@@ -59,13 +56,15 @@ pub(super) fn check_may_create(core: &Core, is_alone: bool) -> Result<(), &'stat
     let state = &core.other_clusters;
     let uptime = core.started.elapsed();
     // This is read before the findings, so that a listing that arrives in between isn't missed.
-    let awaits_listing = state.has_destination && !state.evidence.has_listed_backups();
+    let awaits_listing = !state.evidence.has_listed_backups();
     // Here even this node's own ID counts: if that cluster already exists, the node is joining it.
     if !state.evidence.findings(&[], true, Instant::now()).is_empty() {
         return Err("an operator");
     }
-    if awaits_listing && uptime < DESTINATION_TIMEOUT {
-        return Err("a listing of PEAT_BACKUP_DIR, which may have an existing cluster's backups");
+    if awaits_listing && uptime < state.listing_timeout {
+        return Err(
+            "a listing of PEAT_BACKUP_DIR, which may have an existing cluster's backups; check that it is mounted and readable",
+        );
     }
     if is_alone && state.has_listener && uptime < LISTEN_TIME {
         return Err("a moment, in case members of an existing cluster call this node");

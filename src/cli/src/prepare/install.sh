@@ -4,7 +4,8 @@
 set -eu
 PATH=$PATH:/usr/local/bin:/usr/sbin:/sbin
 etc=/etc/peat-gateway
-data=/var/lib/peat-gateway/data
+state=/var/lib/peat-gateway
+data=$state/data
 drop_in=/etc/systemd/system/peat-gateway.service.d/prepared.conf
 # The checksums of the files as this script last installed them.
 installed=$etc/.prepared.sha256
@@ -13,6 +14,10 @@ fail() { echo "install: $*" >&2 && exit 1; }
 as_service() { runuser -u peat-gateway -- "$@"; }
 has_entries() { [ -d "$1" ] && [ -n "$(find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found -print -quit)" ]; }
 same() { [ "$(cat "$1")" = "$(cat "$2")" ]; }
+# setting FILE SECTION KEY: prints a value that is on one line, without its quotes.
+setting() { sed -n "/^ *\[$2\]/,/^ *\[/s/^ *$3 *= *[\"']\?\([^\"'#]*[^\"'#[:space:]]\).*/\1/p" "$1"; }
+# Prints the device that has a path, or would have it once it is created.
+device() { if [ -e "$1" ]; then stat -L -c %d "$1"; else device "$(dirname "$1")"; fi; }
 
 case "$*" in "" | --force) force=${1:-} ;; *) fail "usage: sudo sh install [--force]" ;; esac
 [ "$(id -u)" = 0 ] || fail "run this with sudo"
@@ -47,6 +52,14 @@ if [ -z "$force" ] && { [ -e "$key" ] || has_entries "$data"; }; then
         "Make the same changes in the prepared directory, or discard them with --force."
 fi
 
+if [ "$(setting config.toml backup separate_disk)" = true ]; then
+    backups=$(setting config.toml backup dir)
+    case $(device "$backups") in "$(device "$data")" | "$(device /)")
+        fail "nothing was installed, because $backups is on the disk of the data or of the system. Mount its disk," \
+            "or prepare with --backup-on-same-disk."
+        ;;
+    esac
+fi
 backups=
 [ ! -e service.conf ] || backups=$(sed -n 's/^ReadWritePaths=-//p' service.conf)
 if [ -n "$backups" ] && ! as_service test -w "$backups"; then

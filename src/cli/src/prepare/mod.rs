@@ -58,9 +58,12 @@ pub struct Arguments {
     /// TCP port of the API and the admin UI, such as 443 [default: 8080]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     api_port: Option<u16>,
-    /// Directory on the nodes, or s3://BUCKET/PREFIX, for hourly backups [default: /var/lib/peat-gateway/backups]
+    /// Directory on another disk of the nodes, or s3://BUCKET/PREFIX, for hourly backups [default: /var/lib/peat-gateway/backups]
     #[arg(long, value_name = "LOCATION")]
     backup_dir: Option<String>,
+    /// Accept a --backup-dir on the disk of the data or of the system
+    #[arg(long, requires = "backup_dir")]
+    backup_on_same_disk: bool,
     /// AWS credentials file with a default profile, for a bucket
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     aws_credentials: Option<PathBuf>,
@@ -107,6 +110,7 @@ pub fn run(arguments: &Arguments) -> Result<(), Failure> {
     let settings = node::Settings {
         mesh_names: Host::parse_all(&arguments.mesh_name).map_err(invalid)?,
         backup_dir: arguments.backup_dir.as_deref().map(|dir| trim(dir).to_owned()),
+        backup_on_same_disk: arguments.backup_on_same_disk,
     };
     let mut configs = Vec::new();
     for host in &new.manifest.nodes {

@@ -38,6 +38,7 @@ const HEADER: &str = "\
 pub(super) struct Settings {
     pub(super) mesh_names: Vec<Host>,
     pub(super) backup_dir: Option<String>,
+    pub(super) backup_on_same_disk: bool,
 }
 
 /// Adds a node's remaining files to those in `files`, and returns its configuration.
@@ -161,7 +162,12 @@ fn set_cluster(
         section(config, "mesh").insert("advertise".into(), names.into());
     }
     if let Some(dir) = &settings.backup_dir {
-        section(config, "backup").insert("dir".into(), dir.as_str().into());
+        let backup = section(config, "backup");
+        backup.insert("dir".into(), dir.as_str().into());
+        backup.remove("separate_disk");
+        if !settings.backup_on_same_disk && !is_bucket(dir) {
+            backup.insert("separate_disk".into(), true.into());
+        }
     }
 }
 

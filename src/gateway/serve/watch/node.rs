@@ -40,7 +40,8 @@ fn check(Context { handle, problems, backups, api_certificate, peer_ca, .. }: &C
     let tls = [
         api_certificate.as_ref().map(api),
         handle.peer_certificate_expires().map(|expires| (TlsCertificate::Peer, expires)),
-        ca_expires.map(|seconds| (TlsCertificate::PeerCa, UNIX_EPOCH + Duration::from_secs(seconds))),
+        ca_expires
+            .map(|seconds| (TlsCertificate::PeerCa, UNIX_EPOCH + Duration::from_secs(seconds))),
     ];
     report(ProblemKind::TLS_EXPIRY, expiry::tls_problems(tls));
 
@@ -58,7 +59,14 @@ fn check(Context { handle, problems, backups, api_certificate, peer_ca, .. }: &C
         .as_ref()
         .zip(handle.cluster_id())
         .map(|(backups, id)| backups.status(id, handle.node_id()));
-    let backup = status.and_then(|status| backup(&status, unix_ms()));
+    // The next backup would fail too, but may be an hour away.
+    let unmounted = backups.as_ref().and_then(|backups| backups.check_disk().err());
+    let unmounted = unmounted.map(|error| BackupProblem {
+        title: "The backups' disk isn't mounted",
+        message: error.to_string(),
+        since: None,
+    });
+    let backup = unmounted.or_else(|| backup(&status?, unix_ms()));
     let backup = backup.map(|BackupProblem { title, message, since }| {
         let mut problem = Problem::new(ProblemKind::BACKUPS, message);
         problem.details.title = Some(title.to_owned());
