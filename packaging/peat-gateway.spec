@@ -45,7 +45,7 @@ touch '%{buildroot}/usr/share/peat-gateway/installed-%{name}'
 %post
 /usr/share/peat-gateway/setup-service || exit
 # The count is also 1 if this package replaces the other variant, but a node that has run has data.
-if [ "$1" = 1 ] && [ ! -d /var/lib/peat-gateway ]; then
+if [ "$1" = 1 ] && [ -z "$(ls -A /var/lib/peat-gateway 2>/dev/null)" ]; then
     echo "Review /etc/peat-gateway/config.toml, then run: systemctl enable --now peat-gateway"
 else
     echo "A running node keeps its old version until you run: systemctl restart peat-gateway"
@@ -57,7 +57,7 @@ fi
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then systemctl disable --now peat-gateway.service || true; fi
 
 %postun
-if [ "$1" = 0 ] && [ -d /var/lib/peat-gateway ]; then echo "Keeping the data in /var/lib/peat-gateway"; fi
+if [ "$1" = 0 ] && [ -n "$(ls -A /var/lib/peat-gateway 2>/dev/null)" ]; then echo "Keeping the data in /var/lib/peat-gateway"; fi
 if [ -d /run/systemd/system ]; then systemctl daemon-reload || true; fi
 
 # The package owns neither the data nor the secrets, so erasing it keeps them, and the user that owns them. The data holds the

@@ -1,6 +1,5 @@
 //! `cluster`: manages the gateway's nodes.
 
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -23,6 +22,7 @@ use super::{
     Connection, Context, Exit, Failure, amount, clock, output, recover, release, upgrade, verify,
     vitals, wait,
 };
+use crate::installed::SnapshotSource;
 
 /// The field that `status` adds to a node whose `/health` has problems.
 const HEALTH_PROBLEMS: &str = "health_problems";
@@ -38,8 +38,8 @@ pub struct Arguments {
 
 impl Arguments {
     /// Returns the snapshot that a recovery reads, and its data directory.
-    pub(crate) fn snapshot_source(&mut self) -> Option<(&mut PathBuf, Option<&Path>)> {
-        let Verb::Recover(arguments) = &mut self.verb else { return None };
+    pub(crate) fn snapshot_source(&mut self) -> Result<Option<SnapshotSource<'_>>, Failure> {
+        let Verb::Recover(arguments) = &mut self.verb else { return Ok(None) };
         arguments.snapshot_source()
     }
 }

@@ -42,6 +42,7 @@ mod idp_crl;
 mod import;
 mod ingress;
 mod input;
+pub mod installed;
 mod job;
 mod journal;
 mod kept_credentials;
@@ -86,7 +87,6 @@ mod wait;
 mod words;
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use crate::console::exit_of;
@@ -181,13 +181,16 @@ pub enum Command {
 }
 
 impl Command {
-    /// Returns the snapshot that the command reads, and the data directory that it writes, if any. A backup in a bucket
-    /// is encrypted with the server's keys, so the binary replaces its URL with a decrypted file.
-    pub fn snapshot_source(&mut self) -> Option<(&mut PathBuf, Option<&Path>)> {
+    /// Returns the snapshot that the command reads, if any. A backup in a bucket is encrypted with the server's keys, so
+    /// the binary replaces its URL with a decrypted file.
+    ///
+    /// # Errors
+    /// A path is neither given nor configured.
+    pub fn snapshot_source(&mut self) -> Result<Option<installed::SnapshotSource<'_>>, Failure> {
         match self {
             Self::Snapshot(arguments) => arguments.source(),
             Self::Cluster(arguments) => arguments.snapshot_source(),
-            _ => None,
+            _ => Ok(None),
         }
     }
 }

@@ -1,12 +1,13 @@
 //! `cluster recover`: creates a new cluster from one that has permanently lost its quorum, or whose only node is corrupt.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use peat_gateway_cluster::backup::{self, Backup, Inspection, RecoverOptions, RecoveryPreview};
 use peat_gateway_config::path_argument;
 use serde_json::{Value, json};
 
+use super::installed::{Installed, SnapshotSource};
 use super::output::{Column, Format};
 use super::progress::ProgressMeter;
 use super::snapshot::{operator, render_inspection, render_outcome};
@@ -20,9 +21,12 @@ const TYPED_DIGITS: usize = 12;
 /// Arguments of `cluster recover`.
 #[derive(Args, Debug)]
 pub(super) struct Arguments {
-    /// Data directory of the most up-to-date stopped node, which becomes the new cluster's first node
+    /// Data directory of the most up-to-date stopped node, which becomes the new cluster's first node [default: the
+    /// configured one]
     #[arg(long, value_name = "DIR", value_parser = path_argument())]
-    data_dir: PathBuf,
+    data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    installed: Installed,
     /// If the data is unreadable, take the state from this snapshot file or s3:// URL. A directory or a prefix selects its
     /// newest backup
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
@@ -37,9 +41,11 @@ pub(super) struct Arguments {
 
 impl Arguments {
     /// Returns the snapshot to read, and the data directory if it exists, because a recovery never creates one.
-    pub(super) fn snapshot_source(&mut self) -> Option<(&mut PathBuf, Option<&Path>)> {
-        let data_dir = Some(self.data_dir.as_path()).filter(|path| path.is_dir());
-        Some((self.from_snapshot.as_mut()?, data_dir))
+    pub(super) fn snapshot_source(&mut self) -> Result<Option<SnapshotSource<'_>>, Failure> {
+        let Some(location) = &mut self.from_snapshot else { return Ok(None) };
+        let data_dir =
+            Some(self.installed.data_dir(self.data_dir.as_deref())?).filter(|path| path.is_dir());
+        Ok(Some(SnapshotSource { location, data_dir, installed: &self.installed }))
     }
 }
 
@@ -74,8 +80,14 @@ const ENTRIES: &[Column] = &[
 /// # Errors
 /// The directory is unusable, or the data loss has not been accepted.
 pub(super) fn run(arguments: Arguments, format: Format) -> Result<(), Failure> {
-    let Arguments { data_dir, from_snapshot, keep_unconfirmed_entries, i_accept_data_loss } =
-        arguments;
+    let Arguments {
+        data_dir,
+        installed,
+        from_snapshot,
+        keep_unconfirmed_entries,
+        i_accept_data_loss,
+    } = arguments;
+    let data_dir = installed.data_dir(data_dir.as_deref())?;
     let keep_unconfirmed = keep_unconfirmed_entries;
     let Some(accepted) = i_accept_data_loss else {
         let hash = match &from_snapshot {

@@ -145,8 +145,6 @@ fn wrong_arguments_are_usage_errors() {
             "peat-gateway sink create --org a --file x --webhook http://h",
             ErrorKind::ArgumentConflict,
         ),
-        ("peat-gateway snapshot restore /f", ErrorKind::MissingRequiredArgument),
-        ("peat-gateway cluster recover", ErrorKind::MissingRequiredArgument),
         (
             "peat-gateway cluster recover --data-dir /d --from-snapshot /f --keep-unconfirmed-entries",
             ErrorKind::ArgumentConflict,

@@ -121,3 +121,19 @@ fn the_commands_reject_unusable_input_and_change_nothing() {
         assert!(theirs.iter().all(|path| path.exists()));
     });
 }
+
+#[test]
+fn without_a_configuration_the_offline_commands_ask_for_their_paths() {
+    let home = tempfile::tempdir().expect("a directory");
+    let config = home.path().join("config.toml");
+    std::fs::write(&config, "").expect("a file");
+    for (line, missing) in [
+        ("snapshot restore night.snapshot", "--data-dir"),
+        ("cluster recover", "--data-dir"),
+        ("snapshot inspect", "backup.dir"),
+    ] {
+        let options = ["--config", text(&config)];
+        let error = run(&Vec::from_iter(line.split(' ').chain(options))).failed(2);
+        assert!(error.contains(missing), "{line}: {error}");
+    }
+}

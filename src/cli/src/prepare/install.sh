@@ -71,6 +71,8 @@ if [ -n "$backups" ] && ! as_service test -w "$backups"; then
         fail "nothing was installed, because the user peat-gateway can't write to $backups; give it access"
 fi
 
+# systemd creates this at the first start, but a restore comes before that.
+[ -d "$state" ] || install -d -m 700 -o peat-gateway -g peat-gateway "$state"
 if [ -e "$etc/config.toml" ] && ! same "$etc/config.toml" config.toml; then
     install -m 600 "$etc/config.toml" "$etc/config.toml.previous"
 fi

@@ -21,6 +21,7 @@ use rustix::process::getuid;
 pub(super) use self::report::{render_inspection, render_outcome};
 pub(super) use self::save::Download;
 use self::save::STDOUT;
+use super::installed::{Installed, SnapshotSource};
 use super::progress::ProgressMeter;
 use super::{Connection, Failure, Format, output};
 
@@ -46,19 +47,23 @@ enum Verb {
     },
     /// Verify a snapshot and summarize its contents
     Inspect {
-        /// Snapshot file, - for stdin, or the s3:// URL of a backup. A directory or a prefix selects its newest backup
+        /// Snapshot file, - for stdin, or the s3:// URL of a backup. A directory or a prefix selects its newest backup [default: the configured backups]
         #[arg(value_parser = path_argument())]
-        file: PathBuf,
+        file: Option<PathBuf>,
+        #[command(flatten)]
+        installed: Installed,
     },
     /// Create the data directory of a new cluster from a snapshot; runs offline
     Restore {
         /// File written by `snapshot save`, `org move start` or a scheduled backup, or the s3:// URL of a backup. A directory or a prefix
-        /// selects its newest backup
+        /// selects its newest backup [default: the configured backups]
         #[arg(value_parser = path_argument())]
-        file: PathBuf,
-        /// Data directory of the new cluster's first node; must not contain data
+        file: Option<PathBuf>,
+        #[command(flatten)]
+        installed: Installed,
+        /// Data directory of the new cluster's first node; must not contain data [default: the configured one]
         #[arg(long, value_name = "DIR", value_parser = path_argument())]
-        data_dir: PathBuf,
+        data_dir: Option<PathBuf>,
         /// Keep enrollment and API tokens valid, including those that were used up or revoked after the
         /// snapshot was taken
         #[arg(long)]
@@ -71,12 +76,17 @@ enum Verb {
 
 impl Arguments {
     /// See [`crate::Command::snapshot_source`].
-    pub(super) fn source(&mut self) -> Option<(&mut PathBuf, Option<&Path>)> {
-        match &mut self.verb {
-            Verb::Save { .. } => None,
-            Verb::Inspect { file } => Some((file, None)),
-            Verb::Restore { file, data_dir, .. } => Some((file, Some(data_dir))),
-        }
+    pub(super) fn source(&mut self) -> Result<Option<SnapshotSource<'_>>, Failure> {
+        let (file, installed, data_dir) = match &mut self.verb {
+            Verb::Save { .. } => return Ok(None),
+            Verb::Inspect { file, installed } => (file, installed, None),
+            Verb::Restore { file, installed, data_dir, .. } => {
+                let data_dir = installed.data_dir(data_dir.as_deref())?;
+                (file, installed, Some(data_dir))
+            }
+        };
+        let location = installed.backups(file.as_deref())?;
+        Ok(Some(SnapshotSource { location: file.insert(location), data_dir, installed }))
     }
 }
 
@@ -91,7 +101,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let download = Download::to(&file, overwrite)?;
             download.save(&arguments.connection.connect(&Process)?, requests::get_snapshot()).await
         }
-        Verb::Inspect { file } => {
+        Verb::Inspect { file, installed } => {
+            let file = installed.backups(file.as_deref())?;
             let mut meter = ProgressMeter::new("inspecting");
             let inspection = if file.as_path() == Path::new(STDOUT) {
                 backup::inspect_stream(&mut io::stdin(), &mut |p| meter.show(p))?
@@ -100,7 +111,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             };
             Ok(output::write(&render_inspection(format, &inspection))?)
         }
-        Verb::Restore { file, data_dir, keep_tokens, release } => {
+        Verb::Restore { file, installed, data_dir, keep_tokens, release } => {
+            let file = installed.backups(file.as_deref())?;
+            let data_dir = installed.data_dir(data_dir.as_deref())?;
             let options = Backup { keeps_tokens: keep_tokens, is_released: release };
             let mut meter = ProgressMeter::new("restoring");
             let outcome =
