@@ -201,6 +201,27 @@ fn the_installer_loses_neither_a_key_nor_a_change_on_the_node() {
         rejects("--force", "peer.key is missing");
         send("foreign", "");
         rejects("--force", "/etc/peat-gateway/kek is another cluster's key");
+
+        // The key is rotated on the node, as in the guide. Only a directory with every key in use may replace its settings.
+        let configure = |keys: &str| {
+            server.run(&format!(
+                "sed -i '/^kek_previous/d; s|^kek_file.*|{keys}|' /etc/peat-gateway/config.toml"
+            ));
+        };
+        let old_key = server.run("cat /etc/peat-gateway/kek").stdout;
+        server.run(
+            "openssl rand -hex 32 | tee /etc/peat-gateway/kek-2 > $MACHINE/../operator/home/kek-2",
+        );
+        let new = r#"kek_file = "/etc/peat-gateway/kek-2""#;
+        configure(&format!(r#"{new}\nkek_previous_file = "/etc/peat-gateway/kek""#));
+        send("rotated", "--from adopted --kek-file kek-2");
+        rejects("--force", "/etc/peat-gateway/kek is another");
+        configure(new);
+        server.run("mv prepared rotated");
+        send("outdated", "--from adopted");
+        rejects("--force", "/etc/peat-gateway/kek-2 is another");
+        server.run("sh rotated/install --force; cmp /etc/peat-gateway/kek /etc/peat-gateway/kek-2");
+        assert_eq!(server.run("cat /etc/peat-gateway/kek.retired-*").stdout, old_key);
     });
 }
 
@@ -252,11 +273,14 @@ fn a_backup_disk_that_is_not_mounted_is_never_taken_for_an_empty_one() {
         server.run("firewall-cmd --permanent --add-port=8080/tcp; firewall-cmd --reload");
         assert!(server.try_run(INSTALL).failed(1).contains("Mount its disk"));
         server.run(&format!("{mount}; {INSTALL}; sudo systemctl start peat-gateway"));
-        operator.run("peat-gateway org create acme --retries 30; peat-gateway cluster backups --now");
+        operator
+            .run("peat-gateway org create acme --retries 30; peat-gateway cluster backups --now");
 
         // The mount point has a directory that the service could use.
         server.run("sudo systemctl stop peat-gateway; umount /var/lib/disk");
-        server.run("install -d -o peat-gateway /var/lib/disk/peat; sudo systemctl start peat-gateway");
+        server.run(
+            "install -d -o peat-gateway /var/lib/disk/peat; sudo systemctl start peat-gateway",
+        );
         until("problems -o json", "isn't mounted").await;
         until("cluster backups --now", "isn't mounted").await;
         server.run("test -z \"$(ls /var/lib/disk/peat)\"");
@@ -265,13 +289,17 @@ fn a_backup_disk_that_is_not_mounted_is_never_taken_for_an_empty_one() {
         server.run("sudo systemctl stop peat-gateway; rm -r /var/lib/peat-gateway");
         server.run("sudo systemctl start peat-gateway");
         until("ready", "check that it is mounted").await;
-        server.run(&format!("sudo systemctl stop peat-gateway; rm -r /var/lib/peat-gateway; {mount}; {INSTALL}"));
+        server.run(&format!(
+            "sudo systemctl stop peat-gateway; rm -r /var/lib/peat-gateway; {mount}; {INSTALL}"
+        ));
         let error = server.try_run("peat-gateway snapshot restore").failed(2);
         assert!(error.contains("as its owner"), "{error}");
         let as_service = "cd /; runuser -u peat-gateway -- peat-gateway snapshot";
         let error = server.try_run(&format!("{as_service} restore --data-dir /usr/data"));
         assert!(error.code != 0 && error.stderr.contains("/usr/data"), "{error:?}");
-        server.run(&format!("{as_service} inspect; {as_service} restore; sudo systemctl start peat-gateway"));
+        server.run(&format!(
+            "{as_service} inspect; {as_service} restore; sudo systemctl start peat-gateway"
+        ));
         operator.run("peat-gateway org get acme --retries 30; peat-gateway cluster release --yes");
 
         server.run("sudo systemctl stop peat-gateway; umount /var/lib/disk");

@@ -31,18 +31,23 @@ for file in *; do
     case $file in install | service.conf) ;; *) [ ! -f "$file" ] || set -- "$@" "$file" ;; esac
 done
 
-# This node's key may be the only one that decrypts its data. A rotation keeps it, in a file of another name.
-key=$etc/kek
-[ -e "$key" ] || key=$data/kek
-if [ -e "$key" ]; then
-    kept=
+# The keys that this node uses may be the only ones that decrypt its data. A rotation changes the files that have them.
+keys=$(setting "$etc/config.toml" keys 'kek[_a-z]*_file' 2>/dev/null | grep '^/' || true)
+if [ ! -e "$etc/kek" ]; then keys=$(printf '%s\n%s' "$keys" "$data/kek"); elif [ -z "$keys" ]; then keys=$etc/kek; fi
+has_key=
+while read -r key; do
+    [ -e "$key" ] || continue
+    has_key=yes kept=
     for file; do if same "$key" "$file"; then kept=yes; fi; done
-    [ -n "$kept" ] || fail "$key is another cluster's key, so nothing was installed. To keep that cluster, prepare" \
-        "with its --from or --kek-file. To discard it, stop the service, and move the key, $data and the backups aside."
-fi
+    [ -n "$kept" ] || fail "$key is another cluster's key, or a rotated one that this directory lacks, so nothing was" \
+        "installed. To keep that cluster, prepare with its --from or --kek-file. To discard it, stop the service, and" \
+        "move the key, $data and the backups aside."
+done <<END
+$keys
+END
 
 # On a node that is in use, an older file would undo a new setting, or bring a revoked token back.
-if [ -z "$force" ] && { [ -e "$key" ] || has_entries "$data"; }; then
+if [ -z "$force" ] && { [ -n "$has_key" ] || has_entries "$data"; }; then
     changed=
     for file; do
         if [ ! -e "$etc/$file" ] || same "$etc/$file" "$file"; then continue; fi
@@ -75,6 +80,11 @@ fi
 [ -d "$state" ] || install -d -m 700 -o peat-gateway -g peat-gateway "$state"
 if [ -e "$etc/config.toml" ] && ! same "$etc/config.toml" config.toml; then
     install -m 600 "$etc/config.toml" "$etc/config.toml.previous"
+fi
+# Older backups still need a retired key.
+if [ -e "$etc/kek" ] && ! same "$etc/kek" kek; then
+    cp -p "$etc/kek" "$etc/kek.retired-$(sha256sum <"$etc/kek" | cut -c1-8)"
+    sync "$etc" "$etc"/kek.retired-*
 fi
 # A running node reloads certificates and tokens, so each file appears complete.
 for file; do
