@@ -143,6 +143,12 @@ fn every_access_change_needs_version_seven_and_all_but_usage_updates_are_audited
 fn no_permission_outlives_its_provider_formation_or_organization() {
     let mut commands: Vec<Command> = story().into_iter().map(Into::into).collect();
     commands.extend([
+        ChangeAccess::GrantRole {
+            grantee: Grantee::person(id("acme:login"), "one"),
+            grant: grant(),
+        }
+        .into(),
+        ChangeLifecycle::Offboard { provider: id("acme:login"), name: "one".into() }.into(),
         make::delete_formation("acme", "alpha"),
         make::create_formation("acme", "alpha", "00000009"),
         make::delete_organization("acme"),
@@ -158,10 +164,9 @@ fn no_permission_outlives_its_provider_formation_or_organization() {
             let count = |space| cluster.rows.of(space).len();
             assert_eq!(count(Space::RoleBinding), count(Space::GranteeRole));
             assert_eq!(count(Space::ProviderSecret), count(Space::Provider));
-            assert!(count(Space::RoleBinding).max(count(Space::Session)) <= count(Space::Provider));
-            assert!(
-                count(Space::RoleBinding).max(count(Space::ApiToken)) <= count(Space::Formation)
-            );
+            let has_bindings = usize::from(count(Space::RoleBinding) > 0);
+            assert!(has_bindings.max(count(Space::Session)) <= count(Space::Provider));
+            assert!(has_bindings.max(count(Space::ApiToken)) <= count(Space::Formation));
             assert!(
                 count(Space::Provider).max(count(Space::Approval)) <= count(Space::Organization)
             );

@@ -97,6 +97,13 @@ async fn offboarding_revokes_everything_that_one_person_holds(fixture: &Fixture)
     }
     assert_eq!(api.read("/orgs/acme/approvals").await, json!([]));
 
+    // A role that was no longer listed used to return with the next sign-in.
+    fixture.cli("role grant org-auditor sub:bob --org acme --provider acme:corp").json();
+    assert!(whoami(&api, &bob).await.body.contains("org-auditor"));
+    assert_eq!(fixture.cli("offboard sub:bob --provider acme:corp").json()["role_bindings"], 1);
+    let again = whoami(&api, &fixture.corp_session("bob").await).await;
+    assert!(again.status == 200 && !again.body.contains("org-auditor"), "{again:?}");
+
     assert_eq!(fixture.cli("idp delete corp --org acme").code, 0);
     assert_eq!(api.read("/access/tokens").await, json!([]));
 }

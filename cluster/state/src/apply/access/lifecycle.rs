@@ -1,7 +1,7 @@
 //! The commands that revalidate, suspend, offboard and provision a provider's people.
 
 use super::accounts::{confirm, find_people, offboard, suspend, within_reach};
-use super::{api_tokens, directory, rows};
+use super::{api_tokens, directory, roles, rows};
 use crate::apply::work::{ApplyContext, Decided, echo, reject};
 use crate::command::{Actor, ChangeLifecycle};
 use crate::ids::ScopedId;
@@ -138,7 +138,7 @@ fn unbind(work: &mut ApplyContext<'_>, named: Grantee, people: &[Person]) -> Dec
     let mut count = 0;
     for binding in within_reach::<RoleBinding>(work, &provider)? {
         if grantees.contains(&binding.grantee) {
-            rows::delete::<RoleBinding>(work, &binding.grantee.binding_id(&binding.grant))?;
+            roles::revoke(work, &binding.id())?;
             count += 1;
         }
     }
