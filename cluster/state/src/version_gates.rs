@@ -119,5 +119,5 @@ pub(crate) const DELIVERY_PERIODS_FROM: u16 = 11;
 pub(crate) const SECURITY_SETTINGS_FROM: u16 = 11;
 
 /// The cluster version since which a revocation and an offboarding end enrollment tokens, a trim keeps the deletions that a
-/// sink has missed, and a deleted formation's content is withheld.
+/// sink has missed, a deleted formation's content is withheld, and the recovery log covers roles and people.
 pub const SAFE_DEFAULTS_FROM: u16 = 12;

@@ -129,7 +129,7 @@ pub struct Effects {
     pub journal: bool,
     /// A sink's cursor changed.
     pub cursors: bool,
-    /// A key or a node ID was revoked, the latter was lifted, or a document was erased.
+    /// A key or a node ID was revoked, the latter was lifted, a document was erased, or an access decision was recorded.
     pub revocations: bool,
     /// Dead letters were redriven or discarded.
     pub letters: bool,

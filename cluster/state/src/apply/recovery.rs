@@ -2,7 +2,7 @@
 
 use super::audit::{self, DONE, NewEntry};
 use super::work::{ApplyContext, Decided, reject};
-use super::{content, enrollment};
+use super::{access, content, enrollment};
 use crate::command::Actor;
 use crate::command::recovery::ChangeRecovery;
 use crate::keys::{self, OwnedRow};
@@ -11,7 +11,7 @@ use crate::query;
 use crate::query::recovery::{lacks_record, recovery_destinations};
 use crate::query::restore::{is_held, predecessors, reopened_rotations, restore_state};
 use crate::record::recovery::{RecoveryFact, RecoveryRecord, RestoreState};
-use crate::record::{AuditAction, AuditDetail, ClusterKey, ClusterOrigin};
+use crate::record::{AuditAction, ClusterKey, ClusterOrigin};
 use crate::rejection::Message;
 use crate::space::Space;
 use crate::version_gates::{LINEAGE_FROM, RECOVERY_LOG_FROM};
@@ -33,6 +33,7 @@ pub(super) fn change(
             work.rows.put_record(Space::Cluster, OwnedRow::RecoveryDestinations.key(None), &all)?;
         }
         ChangeRecovery::Replay(record) => replay(work, *record)?,
+        ChangeRecovery::ReplayAccess(record) => access::replay_access(work, actor, &record)?,
         ChangeRecovery::FinishReplay(written_at) => {
             let state = unblock(work, Some(written_at))?;
             if state.releases {

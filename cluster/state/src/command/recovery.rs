@@ -4,9 +4,10 @@ use minicbor::{Decode, Encode};
 
 use super::Fence;
 use crate::ids::{AppId, OrgId};
+use crate::record::AccessDecision;
 use crate::record::recovery::{RecoveryFact, RecoveryRecord};
 use crate::record::uptime::Uptime;
-use crate::version_gates::{LINEAGE_FROM, RECOVERY_LOG_FROM};
+use crate::version_gates::{LINEAGE_FROM, RECOVERY_LOG_FROM, SAFE_DEFAULTS_FROM};
 
 /// A step of keeping or replaying the recovery log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -26,11 +27,15 @@ pub enum ChangeRecovery {
     /// The cluster continues the one with this ID too, and so replays its log. Since cluster version 11.
     #[n(4)]
     AddPredecessor(#[cbor(n(0), with = "minicbor::bytes")] [u8; 16]),
+    /// Applies a record about a role or a person, unless the state has a later one. Since cluster version 12.
+    #[n(5)]
+    ReplayAccess(#[n(0)] AccessDecision),
 }
 
 impl ChangeRecovery {
     pub(super) fn minimum_version(&self) -> u16 {
         match self {
+            Self::ReplayAccess(_) => SAFE_DEFAULTS_FROM,
             Self::AddPredecessor(_) => LINEAGE_FROM,
             Self::Replay(record) => match &record.fact {
                 RecoveryFact::Rotation(rotation, ..) if rotation.order.is_some() => LINEAGE_FROM,

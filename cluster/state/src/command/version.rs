@@ -29,7 +29,8 @@
 //!   version 11  the predecessors of a cluster, the order of rotations, forced releases in each organization's audit log,
 //!               gaps of the clock, forced resets of the clock, the delivery periods and withheld content of sinks, audit entries that name devices and publications,
 //!               security settings
-//!   version 12  tokens and role bindings that end with a device or a person, missed deletions, withheld content of deleted formations
+//!   version 12  tokens and role bindings that end with a device or a person, missed deletions, withheld content of deleted formations,
+//!               roles and people in the recovery log
 //! ```
 //!
 //! # Adding a command or a new form of one

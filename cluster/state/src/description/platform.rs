@@ -6,13 +6,16 @@ use super::Approval::{Never, Reviewed};
 use super::Audit::{As, Skipped};
 use super::Effect::{Coordinates, EndsAccess, Grows};
 use super::Permission::{Credential, Role};
+use super::target::Stored;
 use super::{Change, Description, Operation, Target, client};
 use crate::command::{
     ChangeClock, ChangeDirectory, ChangeRecovery, DirectoryChange, MoveOrganization, MoveStep,
     SetNotifier,
 };
 use crate::record::recovery::{RecoveryFact, RecoveryRecord};
-use crate::record::{AuditAction as Action, Revocation};
+use crate::record::{
+    AccessDecision, AccessSubject, AuditAction as Action, EntryKind, Revocation, SUBJECT_PREFIX,
+};
 use crate::rejection::truncated;
 
 pub(super) fn set_notifier(c: &SetNotifier) -> Description<'_> {
@@ -72,9 +75,7 @@ pub(super) fn change_recovery(command: &ChangeRecovery) -> Description<'_> {
         ChangeRecovery::Replay(record) => {
             let RecoveryRecord { org_id: org, app_id: app, fact, .. } = &**record;
             let (action, target) = match fact {
-                RecoveryFact::Rotation(..) => {
-                    (Action::ReplayRecord, Target::formation(org, app))
-                }
+                RecoveryFact::Rotation(..) => (Action::ReplayRecord, Target::formation(org, app)),
                 RecoveryFact::Reissue(one) => {
                     (Action::ReplayReissue, Target::certificate(org, app, &one.node_id))
                 }
@@ -82,13 +83,13 @@ pub(super) fn change_recovery(command: &ChangeRecovery) -> Description<'_> {
                 | RecoveryFact::RevokedNode(node_id) => {
                     (Action::ReplayRevocation, Target::certificate(org, app, node_id))
                 }
-                RecoveryFact::Erasure(key, _) => (
-                    Action::ReplayRecord,
-                    Target::in_formation("document", org, app, key.as_str()),
-                ),
+                RecoveryFact::Erasure(key, _) => {
+                    (Action::ReplayRecord, Target::in_formation("document", org, app, key.as_str()))
+                }
             };
             client(EndsAccess, As(action).on(target), Credential, Never)
         }
+        ChangeRecovery::ReplayAccess(record) => replay_access(record),
         ChangeRecovery::FinishReplay(_) => {
             client(Coordinates, audit(Action::FinishReplay), Credential, Never)
         }
@@ -99,4 +100,21 @@ pub(super) fn change_recovery(command: &ChangeRecovery) -> Description<'_> {
             client(Coordinates, audit(Action::ForceRelease), Role(Operation::ReleaseCluster), Never)
         }
     }
+}
+
+fn replay_access(record: &AccessDecision) -> Description<'_> {
+    let (action, target) = match &record.subject {
+        AccessSubject::Role(id) => (Action::ReplayWithdrawal, Target::stored(Stored::Binding(id))),
+        AccessSubject::User(provider, id) => (
+            Action::ReplayOffboarding,
+            Target::stored(Stored::Entry(provider, EntryKind::User, id)),
+        ),
+        AccessSubject::Person(provider, subject) => {
+            let name = format!("{SUBJECT_PREFIX}{}", truncated(subject));
+            (Action::ReplayOffboarding, Target::scoped("idp", provider).noting(name))
+        }
+    };
+    // The record of a later grant changes nobody's access.
+    let audit = if record.is_ended { As(action) } else { Skipped };
+    client(EndsAccess, audit.on(target), Credential, Never)
 }

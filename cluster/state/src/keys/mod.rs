@@ -79,6 +79,8 @@ pub enum OwnedRow {
     SecuritySettings,
     /// The fingerprints of the keys that existed when the FIPS build became required.
     KeysBeforeFips,
+    /// The prefix of the owner's [`crate::record::AccessDecision`] rows. They outlive an organization.
+    AccessDecisions,
 }
 
 impl OwnedRow {
@@ -114,6 +116,7 @@ impl OwnedRow {
             Self::KeysBeforeFips => &kinds::KEYS_BEFORE_FIPS,
             Self::PurgedCredentials => &kinds::PURGED_CREDENTIALS,
             Self::ErasedDocuments => &kinds::ERASED_DOCUMENT,
+            Self::AccessDecisions => &kinds::ACCESS_DECISION,
             Self::VersionLimit => &kinds::VERSION_LIMIT,
             Self::RestoreState => &kinds::RESTORE_STATE,
             Self::RecoveryDestinations => &kinds::RECOVERY_DESTINATIONS,

@@ -1,8 +1,20 @@
-//! Keys of the rows that keep an erasure, an expiry or a rotation from being undone.
+//! Keys of the rows that keep an erasure, an expiry, a rotation or the end of an access from being undone.
 
-use super::{KeyRange, kinds};
+use super::{KeyRange, kinds, scope};
 use crate::codec::take_text;
 use crate::ids::{AppId, DocumentKey, OrgId, PublicKey};
+use crate::record::AccessSubject;
+
+/// Returns the key of a [`crate::record::AccessDecision`] in [`crate::Space::Cluster`].
+pub(crate) fn access_decision(subject: &AccessSubject) -> Vec<u8> {
+    let (id, kind, name) = match subject {
+        AccessSubject::Role(id) => (id, 0, ""),
+        AccessSubject::User(provider, id) => (provider, 1, id.as_str()),
+        AccessSubject::Person(provider, subject) => (provider, 2, subject.as_str()),
+    };
+    let prefix = kinds::ACCESS_DECISION.prefix(&[scope(id.org.as_ref()), &id.id]);
+    prefix.fixed(&[kind]).text(name).into_bytes()
+}
 
 /// Returns the key of an [`crate::record::ErasedDocument`] in [`crate::Space::Cluster`].
 pub(crate) fn erased_document(org: &OrgId, app: &AppId, document: &DocumentKey) -> Vec<u8> {

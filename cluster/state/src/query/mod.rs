@@ -5,6 +5,7 @@
 //! then stop using the view.
 
 mod access;
+pub(crate) mod access_decisions;
 mod audit;
 mod audit_retention;
 mod cluster;
@@ -46,6 +47,7 @@ pub use access::{
     Scoped, all_providers, all_scoped, bindings_at, bindings_of, has_two_person_rule, owned_by,
     provider_secret, scoped, sessions_of, sessions_of_person, two_person_rule_index,
 };
+pub use access_decisions::{access_decisions, lacks_access_decision};
 pub use audit::{
     AuditFault, AuditVerdict, audit_entries, audit_entry, audit_floor, audit_head, audit_number_at,
     audited_organizations, creation_entry, scan_audit, verify_audit,

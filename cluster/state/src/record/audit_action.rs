@@ -209,6 +209,8 @@ actions! {
     ReplayRecord = "replay_recovery_record", Under(UpdateFormation);
     ReplayReissue = "replay_recovery_record", Under(IssueCertificate);
     ReplayRevocation = "replay_recovery_record", Under(RevokeCertificate);
+    ReplayWithdrawal = "replay_recovery_record", Under(WithdrawRole);
+    ReplayOffboarding = "replay_recovery_record", Under(OffboardPerson);
     FinishReplay = "finish_replay", Under(UpdateSettings);
     AdoptLog = "adopt_recovery_log", Under(UpdateSettings);
     ForceRelease = "force_release", Under(UpdateSettings);

@@ -1,20 +1,24 @@
 //! Recognizes the operation of an entry from before cluster version 10 by its details, so that a search doesn't silently
 //! miss it. These entries never change.
 
-use super::{AuditAction, AuditEntry};
+use super::{AuditAction, AuditDetail};
 use crate::audit_text::AuditTarget;
 
-pub(super) fn recognize(entry: &AuditEntry) -> Option<AuditAction> {
+pub(super) fn recognize(
+    action: AuditAction,
+    target: &str,
+    details: &[AuditDetail],
+) -> Option<AuditAction> {
     use AuditAction::*;
-    let by_note = match (entry.action, AuditTarget::parse(&entry.target).note) {
+    let by_note = match (action, AuditTarget::parse(target).note) {
         (ChangeScim, Some("new token")) => Some(IssueScimToken),
         (ChangeScim, Some("off")) => Some(DisableScim),
         (ChangeScim, Some("trust")) => Some(SetScimTrust),
         (UpdateProvider, Some(_)) => Some(RefreshProviderMetadata),
         _ => None,
     };
-    let by_detail = entry.details.iter().flatten().find_map(|detail| {
-        Some(match (entry.action, detail.name.as_str(), detail.value.as_str()) {
+    let by_detail = details.iter().find_map(|detail| {
+        Some(match (action, detail.name.as_str(), detail.value.as_str()) {
             (UpdateOrganization, "history_age_ms" | "history_bytes", _) => SetHistoryRetention,
             (_, "audit_max_age_ms", _) => SetAuditRetention,
             (_, "notifier", "deleted") => DeleteNotifier,

@@ -1,11 +1,13 @@
 //! Stored records, one file per topic. Every type here has golden bytes in `tests/golden`.
 
+mod access_decision;
 mod account;
 pub(crate) mod actor;
 mod approval;
 mod audit;
 mod audit_action;
 mod audit_before_version_10;
+mod audit_detail;
 mod certificate;
 mod checkpoint;
 mod cluster;
@@ -58,10 +60,12 @@ mod sink;
 pub(crate) mod uptime;
 pub(crate) mod withheld;
 
+pub use access_decision::{AccessDecision, AccessSubject};
 pub use account::{Account, Offboarded, SessionBasis};
 pub use approval::{APPROVAL_LIFE_MS, APPROVALS_MAX, Approval, GuardedAction};
-pub use audit::{AuditDetail, AuditEntry, AuditHead, AuditMark};
+pub use audit::{AuditEntry, AuditHead, AuditMark};
 pub use audit_action::AuditAction;
+pub use audit_detail::AuditDetail;
 pub use certificate::{
     AdmissionBasis, Attestation, CERTIFICATE_BYTES_MAX, CERTIFICATE_RETENTION_MS, Certificate,
     REASON_BYTES_MAX, Revocation, Tier, permission, renew_after,

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::erased::ErasedDocument;
-use super::{Certificate, Revocation, Rotation, SealedSecret};
+use super::{AccessDecision, Certificate, Revocation, Rotation, SealedSecret};
 use crate::ids::{AppId, DocumentKey, MeshNodeId, OrgId};
 use crate::version_gates::LINEAGE_FROM;
 
@@ -166,6 +166,16 @@ pub struct RecoveryLog {
     /// Set if the cluster requires the FIPS build.
     #[n(6)]
     pub requires_fips: Option<bool>,
+    /// All records about roles and people. Since cluster version 12.
+    #[n(7)]
+    pub access: Option<Vec<AccessDecision>>,
+}
+
+impl RecoveryLog {
+    /// Whether it has anything to replay.
+    pub fn has_records(&self) -> bool {
+        !self.records.is_empty() || self.access.as_ref().is_some_and(|all| !all.is_empty())
+    }
 }
 
 /// Another cluster's log, as a running cluster has found it. This shows without any clock that both were in service.

@@ -156,9 +156,9 @@ fn an_audit_entry_has_the_true_name_even_if_the_request_is_rejected() {
         let new = after.rows.of(Space::Audit).into_iter().filter(|row| !old.contains(row));
         let mut entries = new.map(|(_, value)| codec::decode_exact::<AuditEntry>(value).unwrap());
         assert!(
-            entries.any(
-                |entry| Some(entry.action) == action(request) && entry.operation() == operation
-            ),
+            entries
+                .any(|entry| Some(entry.action) == action(&request)
+                    && entry.operation() == operation),
             "{command:?}"
         );
     });

@@ -1,6 +1,7 @@
 //! Tests the guarantees of the replicated state against in-memory rows.
 
 mod access;
+mod access_decisions;
 mod audit_retention;
 mod callers;
 mod chains;

@@ -144,7 +144,7 @@ impl AuditEntryView {
     pub fn operation(&self) -> String {
         let Ok(entry) = self.clone().into_entry() else { return self.action.clone() };
         // The detail may name an operation that only a newer build knows.
-        entry.detail(AuditDetail::OPERATION).unwrap_or(entry.operation().word()).to_owned()
+        entry.detail(AuditDetail::OPERATION).unwrap_or_else(|| entry.operation().word()).to_owned()
     }
 
     /// Returns the stored form.

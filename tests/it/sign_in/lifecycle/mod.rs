@@ -2,6 +2,7 @@
 
 mod certificates;
 mod offboarding;
+mod restore;
 mod revalidation;
 mod scim;
 

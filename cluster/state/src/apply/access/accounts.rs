@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::{api_tokens, rows};
+use super::{api_tokens, decisions, rows};
 use crate::apply::work::{ApplyContext, Decided};
 use crate::ids::ScopedId;
 use crate::query::security_settings::IdleTimeouts;
 use crate::record::{
-    Account, ApiToken, Approval, EnrollmentToken, Grantee, Holder, Identity, Offboarded, Person,
-    Provisioning, Session,
+    AccessSubject, Account, ApiToken, Approval, EnrollmentToken, Grantee, Holder, Identity,
+    Offboarded, Person, Provider, Provisioning, SUBJECT_PREFIX, Session,
 };
 use crate::space::Space;
 use crate::version_gates::SAFE_DEFAULTS_FROM;
@@ -87,6 +87,35 @@ pub(super) fn find_people(
     Ok(found.into_values().collect())
 }
 
+/// Returns the person with a subject. One who has only used access tokens has no account yet.
+pub(super) fn person_of(
+    work: &ApplyContext<'_>,
+    provider: &ScopedId,
+    subject: &str,
+) -> Decided<Person> {
+    let known = find_people(work, provider, &|person, _| person.subject == subject)?.pop();
+    Ok(known.unwrap_or_else(|| Person {
+        provider: provider.clone(),
+        subject: subject.to_owned(),
+        name: format!("{SUBJECT_PREFIX}{subject}"),
+        groups: Vec::new(),
+        method: String::new(),
+    }))
+}
+
+/// Offboards the person with a subject, if the provider exists.
+pub(super) fn offboard_subject(
+    work: &mut ApplyContext<'_>,
+    provider: &ScopedId,
+    subject: &str,
+) -> Decided<()> {
+    if query::scoped::<Provider>(&work.rows, provider)?.is_some() {
+        let person = person_of(work, provider, subject)?;
+        offboard(work, provider, &[person], &[])?;
+    }
+    Ok(())
+}
+
 /// Revokes the sessions, tokens and approvals of people. Records from before cluster version 8 identify
 /// their author only by name, and are matched by the people's names and by `other_names`.
 pub(super) fn offboard(
@@ -97,6 +126,10 @@ pub(super) fn offboard(
 ) -> Decided<Offboarded> {
     let now = work.entry.now;
     for person in people {
+        decisions::record_end(
+            work,
+            AccessSubject::Person(provider.clone(), person.subject.clone()),
+        )?;
         let account = Account { suspended_at: now, offboarded_at: now, ..account(work, person)? };
         store(work, &account)?;
     }

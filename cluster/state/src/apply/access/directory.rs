@@ -1,13 +1,13 @@
 //! Changing a provider's SCIM directory.
 
-use super::{accounts, directory_trust, rows};
+use super::{accounts, decisions, directory_trust, rows};
 use crate::apply::work::{ApplyContext, Decided, check_revision, echo, found, reject};
 use crate::command::{Actor, PutEntry};
 use crate::ids::{Hash32, ScopedId};
 use crate::outcome::Outcome;
 use crate::record::{
-    ALIASES_MAX, DIRECTORY_ENTRIES_MAX, Directory, DirectoryEntry, DirectoryIndex, EntryContent,
-    EntryKind, Offboarded, Provisioning, TimedHash,
+    ALIASES_MAX, AccessSubject, DIRECTORY_ENTRIES_MAX, Directory, DirectoryEntry, DirectoryIndex,
+    EntryContent, EntryKind, Offboarded, Provisioning, TimedHash,
 };
 use crate::rejection::{Message, RecordKind};
 use crate::space::Space;
@@ -79,6 +79,10 @@ pub(super) fn put(work: &mut ApplyContext<'_>, actor: &Actor, command: PutEntry)
     } else {
         count_new(work, &provider, kind)?;
     }
+    if kind == EntryKind::User && content.is_active != was_active {
+        let record = if was_active { decisions::record_end } else { decisions::record_grant };
+        record(work, AccessSubject::User(provider.clone(), id.clone()))?;
+    }
     content.aliases.truncate(ALIASES_MAX);
     let stamp = rows::stamp(work, actor);
     let entry = DirectoryEntry { id, content, is_deleted: false, created_at, stamp };
@@ -98,6 +102,27 @@ pub(super) fn put(work: &mut ApplyContext<'_>, actor: &Actor, command: PutEntry)
         return offboard(work, &provider, &entry).map(Outcome::Offboarded);
     }
     Ok(Outcome::Done)
+}
+
+/// Deactivates a user, if the directory has it.
+pub(super) fn deactivate(
+    work: &mut ApplyContext<'_>,
+    actor: &Actor,
+    provider: &ScopedId,
+    id: &str,
+) -> Decided<()> {
+    let user = query::directory_entry(&work.rows, provider, EntryKind::User, id)?;
+    let Some(user) = user.filter(|user| user.content.is_active) else { return Ok(()) };
+    let command = PutEntry {
+        provider: provider.clone(),
+        kind: EntryKind::User,
+        id: user.id,
+        replaces_revision: Some(user.stamp.revision),
+        content: EntryContent { is_active: false, ..user.content },
+        added: Vec::new(),
+        removed: Vec::new(),
+    };
+    put(work, actor, command).map(drop)
 }
 
 pub(super) fn delete(
@@ -125,6 +150,7 @@ pub(super) fn delete(
     }
     if entry.content.is_active {
         directory_trust::record_deactivation(work, provider, id)?;
+        decisions::record_end(work, AccessSubject::User(provider.clone(), id.to_owned()))?;
     }
     // Only the identifiers are kept, which block the person's sign-in.
     entry.content = EntryContent { is_active: false, attributes: String::new(), ..entry.content };

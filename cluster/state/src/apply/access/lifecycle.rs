@@ -1,6 +1,6 @@
 //! The commands that revalidate, suspend, offboard and provision a provider's people.
 
-use super::accounts::{confirm, find_people, offboard, suspend, within_reach};
+use super::accounts::{confirm, find_people, offboard, person_of, suspend, within_reach};
 use super::{api_tokens, directory, roles, rows};
 use crate::apply::work::{ApplyContext, Decided, echo, reject};
 use crate::command::{Actor, ChangeLifecycle};
@@ -86,24 +86,13 @@ fn revalidated(
 
 fn offboard_by_name(work: &mut ApplyContext<'_>, provider: &ScopedId, name: &str) -> Decided {
     rows::existing::<Provider>(work, provider)?;
-    let subject = name.strip_prefix(SUBJECT_PREFIX);
     let grantee = Grantee::person(provider.clone(), name);
-    let mut people = find_people(work, provider, &|person, _| match subject {
-        Some(subject) => person.subject == subject,
-        None => Grantee::person(provider.clone(), &person.name) == grantee,
-    })?;
-    // A person who has only used access tokens has no account yet.
-    if let Some(subject) = subject
-        && people.is_empty()
-    {
-        people.push(Person {
-            provider: provider.clone(),
-            subject: subject.to_owned(),
-            name: name.to_owned(),
-            groups: Vec::new(),
-            method: String::new(),
-        });
-    }
+    let people = match name.strip_prefix(SUBJECT_PREFIX) {
+        Some(subject) => vec![person_of(work, provider, subject)?],
+        None => find_people(work, provider, &|person, _| {
+            Grantee::person(provider.clone(), &person.name) == grantee
+        })?,
+    };
     let mut revoked = offboard(work, provider, &people, &[name])?;
     // A deactivation over SCIM can be temporary, so only this command removes roles.
     if work.has_version(SAFE_DEFAULTS_FROM)? {

@@ -62,6 +62,9 @@ pub(super) fn of_relearned(signed: &Relearned) -> Vec<AuditDetail> {
 pub(super) fn of_recovery(change: &ChangeRecovery) -> Vec<AuditDetail> {
     let record = match change {
         ChangeRecovery::Replay(record) => record,
+        ChangeRecovery::ReplayAccess(record) => {
+            return vec![AuditDetail::new("ended_at", record.order)];
+        }
         ChangeRecovery::FinishReplay(written_at) => {
             return vec![AuditDetail::new("written_at", written_at)];
         }

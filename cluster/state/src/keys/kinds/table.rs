@@ -143,6 +143,8 @@ kinds! {
         Organization, ByCommand, Access, WithPlatform;
     GRANTEE_ROLE in GranteeRole [Scope, Id, Bytes(1), Text, Text]:
         Provider, ByCommand, Access, WithPlatform;
+    ACCESS_DECISION as "access_decision" in Cluster [Is("access_decisions"), Scope, Id, Bytes(1), Text]:
+        Organization, Never, Unbounded, WithPlatform;
     API_TOKEN in ApiToken [Scope, Id]:
         Organization, ByCommand, Access, WithPlatform;
     APPROVAL in Approval [Scope, Id]:

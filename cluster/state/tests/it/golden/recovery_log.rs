@@ -96,6 +96,11 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
         ChangeRecovery::FinishReplay(1),
         ChangeRecovery::Override,
         ChangeRecovery::AddPredecessor([3; 16]),
+        ChangeRecovery::ReplayAccess(AccessDecision {
+            subject: AccessSubject::Role(crate::callers::id("acme:B")),
+            order: u64::MAX,
+            is_ended: true,
+        }),
     ];
     samples.add_variants(&changes);
     samples.add_nested(&[Command::ChangeRecovery(ChangeRecovery::Override)]);

@@ -42,6 +42,16 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add("keeps-history", &deletion);
     let log = RecoveryLog { requires_fips: Some(true), ..RecoveryLog::default() };
     samples.add("requires-fips", &log);
+    let provider = crate::callers::id("acme:login");
+    let subjects = [
+        AccessSubject::Role(crate::callers::id("acme:B")),
+        AccessSubject::User(provider.clone(), "U".into()),
+        AccessSubject::Person(provider, "one".into()),
+    ];
+    samples.add_variants(&subjects);
+    let access = subjects.map(|subject| AccessDecision { subject, order: 7, is_ended: true });
+    samples.add("full", &access[0]);
+    samples.add("access", &RecoveryLog { access: Some(access.into()), ..RecoveryLog::default() });
     let require = ChangeSecuritySettings { changes: Vec::new(), encrypted_keys: Some(vec![7]) };
     samples.add("encrypted-keys", &require);
 }

@@ -20,8 +20,14 @@ const DECODED: &str = "cluster organization organization_counters organization_n
     restore_state two_person_rule";
 
 /// The kinds that the earlier build didn't have.
-const ADDED_SINCE: &[&str] =
-    &["clock_gaps", "security_settings", "deleted_content", "missed_deletion", "keys_before_fips"];
+const ADDED_SINCE: &[&str] = &[
+    "clock_gaps",
+    "security_settings",
+    "deleted_content",
+    "missed_deletion",
+    "keys_before_fips",
+    "access_decision",
+];
 
 fn samples(org_id: &str, name: &str) -> Vec<Sample> {
     let mut all = samples::samples(org_id, name);

@@ -90,6 +90,8 @@ fn of_owner(all: &mut Samples, owner: Option<&OrgId>, id: &str) {
     all.own(&[Session, SessionSecret], &keys::scoped(id));
     let grantee = Key::new().fixed(&keys::scoped(id)).fixed(&[0]).text("ann").text("binding");
     all.own(&[GranteeRole], &grantee.into_bytes());
+    let ended = texts(&["access_decisions"]).fixed(&keys::scoped(id)).fixed(&[0]).text("");
+    all.shared("access_decision", Cluster, ended.into_bytes());
     all.own(&[Account], &keys::account(id, "ann"));
     all.own(&[DirectoryEntry], &keys::directory_entry(id, EntryKind::Group, "g"));
     let index = record::DirectoryIndex::Groups;

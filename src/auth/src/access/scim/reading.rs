@@ -129,6 +129,10 @@ impl ScimRequest {
         has_relation: bool,
     ) -> Result<Attributes, Error> {
         let mut attributes = stored_attributes(&entry.content.attributes)?;
+        // The recovery log deactivates a user without changing its attributes.
+        if !entry.content.is_active {
+            attributes.insert("active".to_owned(), Value::Bool(false));
+        }
         let related: Vec<Value> = match resource {
             _ if !has_relation => Vec::new(),
             ResourceType::User => {

@@ -99,6 +99,7 @@ impl ScimRequest {
         };
         let put = self.command(target, entry.id, after, entry.content.is_active, &members)?;
         let is_same = put.content.attributes == entry.content.attributes
+            && put.content.is_active == entry.content.is_active
             && put.added.is_empty()
             && put.removed.is_empty();
         Ok((!is_same).then_some(PutEntry { replaces_revision: Some(entry.stamp.revision), ..put }))

@@ -1,5 +1,5 @@
 //! Keeps revocations, rotations and erasures beside the backups as they happen, and replays those that the state lacks.
-//! (ADR 0007)
+//! Removed roles and people count as revocations (ADR 0007).
 //!
 //! ```text
 //!   write:    state ──► all records ──► signed ──► encrypted ──► .recovery/peat-DOMAIN-CLUSTER-NODE.log

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_state::Actor;
-use peat_gateway_state::record::RecoveryRecord;
+use peat_gateway_state::record::{AccessDecision, RecoveryRecord};
 
 use super::file;
 use super::lineage::{ClusterId, Relation};
@@ -28,6 +28,8 @@ pub(crate) enum Purpose<'a> {
 pub(super) struct Plan<'s> {
     /// The records to replay, in order.
     pub records: Vec<(&'s RecoveryRecord, Source)>,
+    /// The records about roles and people to replay. The latest come first, and outdate the others.
+    pub access: Vec<&'s AccessDecision>,
     pub read_to: Option<u64>,
     /// Whether the state must start to require the FIPS build.
     pub lacks_fips_requirement: bool,
@@ -64,8 +66,7 @@ impl<'s> Plan<'s> {
                 Relation::Ambiguous => replays_ambiguous,
                 Relation::Rehearsal => false,
             };
-            let has_records =
-                files.iter().any(|file| file.cluster_id == id && !file.records.is_empty());
+            let has_records = files.iter().any(|file| file.cluster_id == id && file.has_records());
             if is_replayed && expected.is_held {
                 plan.adopted.push(id);
             } else if has_records || !expected.is_held {
@@ -90,7 +91,9 @@ impl<'s> Plan<'s> {
         for file in files {
             let source = expected.source(file);
             plan.records.extend(file.records.iter().map(|record| (record, source)));
+            plan.access.extend(file.access.iter().flatten());
         }
+        plan.access.sort_by_key(|record| std::cmp::Reverse(record.order));
         plan.records.sort_by_key(|(record, _)| record.fact.rank());
         plan
     }

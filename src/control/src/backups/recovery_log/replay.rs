@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_state::command::ChangeRecovery;
+use peat_gateway_state::outcome::code::VERSION_NOT_ENABLED;
 use peat_gateway_state::query::REQUIRE_FIPS;
 use peat_gateway_state::record::{RecoveryLog as Content, Sighting};
 use peat_gateway_state::{Actor, Envelope, Reader, query};
@@ -119,7 +120,7 @@ impl Replayer {
         scanner: &mut Scanner,
         expected: &Arc<Expectation>,
     ) -> Result<(), Error> {
-        if scanner.folders.values().flat_map(Folder::contents).all(|file| file.records.is_empty()) {
+        if scanner.folders.values().flat_map(Folder::contents).all(|file| !file.has_records()) {
             return Ok(());
         }
         // Another node may have written its file from a later state than this node has.
@@ -155,25 +156,37 @@ impl Replayer {
             require_fips(&self.checkpoints).await?;
         }
         for &(record, source) in &plan.records {
-            let snapshot = store.read_local().await?;
-            if !is_missing(snapshot.reader(), record, source)? {
-                continue;
+            if is_missing(store.read_local().await?.reader(), record, source)? {
+                let change = ChangeRecovery::Replay(Box::new(record.for_version(expected.version)));
+                failure = self.replay(change).await?.or(failure);
             }
-            drop(snapshot);
-            let change = ChangeRecovery::Replay(Box::new(record.for_version(expected.version)));
-            match propose(store, store.node_actor(), change).await {
-                Err(error) if matches!(error.kind, Kind::Unavailable | Kind::UnknownOutcome) => {
-                    return Err(error);
-                }
-                // One organization's record must not keep the others' from being replayed.
-                Err(error) => {
-                    let cause = format!("could not replay a record of the recovery log: {error}");
-                    failure = Some(Diagnosis::new(cause, "wait for the next attempt"));
-                }
-                Ok(()) => {}
+        }
+        for &record in &plan.access {
+            if query::lacks_access_decision(store.read_local().await?.reader(), record)? {
+                let change = ChangeRecovery::ReplayAccess(record.clone());
+                failure = self.replay(change).await?.or(failure);
             }
         }
         Ok(failure)
+    }
+
+    /// Proposes a record. Returns why it is rejected, because one organization's record must not block the others'.
+    async fn replay(&self, change: ChangeRecovery) -> Result<Option<Diagnosis>, Error> {
+        match propose(self.store(), self.store().node_actor(), change).await {
+            Ok(()) => Ok(None),
+            Err(error) if matches!(error.kind, Kind::Unavailable | Kind::UnknownOutcome) => {
+                Err(error)
+            }
+            Err(error) => {
+                let cause = format!("could not replay a record of the recovery log: {error}");
+                let remedy = if error.code == VERSION_NOT_ENABLED {
+                    "run `peat-gateway cluster release`, which upgrades a restored cluster first, or finalize the upgrade"
+                } else {
+                    "wait for the next attempt"
+                };
+                Ok(Some(Diagnosis::new(cause, remedy)))
+            }
+        }
     }
 
     /// Makes the replayed clusters predecessors. Before the release, a replacement could still turn out to be a rehearsal.
@@ -221,6 +234,11 @@ fn retain_missing(
             has_other_organizations && query::audit_head(reader, Some(&record.org_id))?.number == 0;
         if !is_foreign && is_missing(reader, &record, source)? {
             file.records.push(record);
+        }
+    }
+    for record in file.access.take().into_iter().flatten() {
+        if query::lacks_access_decision(reader, &record)? {
+            file.access.get_or_insert_default().push(record);
         }
     }
     Ok(())

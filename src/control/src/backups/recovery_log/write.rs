@@ -9,7 +9,9 @@ use peat_gateway_state::command::ChangeRecovery;
 use peat_gateway_state::query::{
     is_held, lacks_record, recovery_destinations, recovery_records, requires_fips, restore_state,
 };
-use peat_gateway_state::record::{RecoveryFact, RecoveryLog as Content, RecoveryRecord, Sighting};
+use peat_gateway_state::record::{
+    AccessDecision, AccessSubject, RecoveryFact, RecoveryLog as Content, RecoveryRecord, Sighting,
+};
 use peat_gateway_state::{Reader, query};
 
 use super::file::{self, Horizon, REWRITE_INTERVAL_MS};
@@ -35,6 +37,8 @@ pub(super) struct Writer {
     /// The records that the file and the state have had. A backup may have a formation that is deleted before its records
     /// can be written, or afterward, so they stay.
     records: Records,
+    /// The latest record about each role and person that the file or the state has had.
+    access: BTreeMap<AccessSubject, AccessDecision>,
     sightings: Vec<Sighting>,
     /// Whether this process has seen its destination in the state. Those of other nodes may evict it later.
     is_registered: bool,
@@ -66,6 +70,7 @@ impl Writer {
             checkpoints,
             destination: file::location(destination),
             records: Records::new(),
+            access: BTreeMap::new(),
             sightings: Vec::new(),
             is_registered: false,
             written: None,
@@ -95,7 +100,7 @@ impl Writer {
             return Ok(());
         };
         let keys = self.keys(store.read_local().await?.reader())?;
-        let mut content = self.merge(Vec::new()).await?;
+        let mut content = self.merge(Content::default()).await?;
         if is_held(store.read_local().await?.reader())? {
             return Ok(());
         }
@@ -109,8 +114,9 @@ impl Writer {
         if let Some(stored) = stored.filter(|_| !is_in_place)
             && let Some(earlier) = self.read_earlier(stored, &prefix, settings.cluster_id).await?
         {
-            self.sightings = merged(&self.sightings, &earlier.sightings.unwrap_or_default());
-            content = self.merge(earlier.records).await?;
+            self.sightings =
+                merged(&self.sightings, earlier.sightings.as_deref().unwrap_or_default());
+            content = self.merge(earlier).await?;
         }
         content.cluster_id = settings.cluster_id;
         content.sightings = Some(self.sightings.clone());
@@ -138,23 +144,33 @@ impl Writer {
     }
 
     /// Adds the records of an earlier file and those of the state. Returns all records, with the times of that state.
-    async fn merge(&mut self, earlier: Vec<RecoveryRecord>) -> Result<Content, Error> {
+    async fn merge(&mut self, earlier: Content) -> Result<Content, Error> {
         let mut records = self.records.clone();
+        let mut access = self.access.clone();
         let snapshot = self.checkpoints.store.read_local().await?;
         let merging = snapshot.read_long(move |reader| {
-            merge(reader, &mut records, earlier)?;
+            merge(reader, &mut records, earlier.records)?;
+            for record in
+                earlier.access.into_iter().flatten().chain(query::access_decisions(reader)?)
+            {
+                if access.get(&record.subject).is_none_or(|known| known.order < record.order) {
+                    access.insert(record.subject.clone(), record);
+                }
+            }
             let began_at = survey::began_at(reader)?;
             let content = Content {
                 written_at: query::clock(reader)?.now.max(began_at),
                 records: records.values().cloned().collect(),
+                access: (!access.is_empty()).then(|| access.values().cloned().collect()),
                 began_at,
                 requires_fips: requires_fips(reader)?.then_some(true),
                 ..Content::default()
             };
-            Ok((records, content))
+            Ok((records, access, content))
         });
-        let (records, content) = merging.await?.value;
+        let (records, access, content) = merging.await?.value;
         self.records = records;
+        self.access = access;
         Ok(content)
     }
 
@@ -225,6 +241,7 @@ impl Written {
     fn is_same(&self, new: &Content, keys: &Keys) -> bool {
         let old = &self.content;
         old.records == new.records
+            && old.access == new.access
             && old.sightings == new.sightings
             && old.destinations == new.destinations
             && old.requires_fips == new.requires_fips
