@@ -77,6 +77,7 @@ fn invalid_arguments_are_rejected_before_anything_is_written() {
         ("a --backup-dir nfs://server/backups", "isn't supported"),
         ("a --kek-file short", "kek"),
         ("a --admin-token-file short", "admin_token"),
+        ("a --trusted-proxy 10.0.0.0/33", "trusted_proxies"),
         ("a --api-port 7400", "for each other"),
         ("a --valid-for 365", "at least one day"),
         ("a --from nowhere", "has no cluster.toml"),
@@ -179,6 +180,20 @@ fn a_later_directory_keeps_the_secrets_options_and_edits_and_only_joins() {
 }
 
 #[cfg(feature = "s3")]
+#[test]
+fn trusted_proxies_reach_later_nodes_until_they_are_replaced() {
+    let home = Workstation::new();
+    home.prepare("--dir box a --trusted-proxy 10.0.0.0/24 --trusted-proxy fd00::7");
+    home.prepare("--from box --dir grown b c");
+    home.prepare("--from grown --dir moved --trusted-proxy 192.0.2.7");
+    for (directory, list) in
+        [("grown", r#"["10.0.0.0/24", "fd00::7"]"#), ("moved", r#"["192.0.2.7"]"#)]
+    {
+        let config = home.read(&format!("{directory}/nodes/c/config.toml"));
+        assert!(config.contains(&format!("trusted_proxies = {list}")), "{config}");
+    }
+}
+
 #[test]
 fn a_bucket_gets_its_credentials_and_no_writable_path() {
     let home = Workstation::new();

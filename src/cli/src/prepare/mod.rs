@@ -55,6 +55,9 @@ pub struct Arguments {
     /// Further name or address in the API's certificates, such as a load balancer's; can be repeated
     #[arg(long, value_name = "HOST")]
     api_name: Vec<String>,
+    /// Address or network of a proxy that terminates TLS and sets X-Forwarded-For, such as 10.0.0.0/24; can be repeated
+    #[arg(long, value_name = "NETWORK", value_delimiter = ',')]
+    trusted_proxy: Vec<String>,
     /// TCP port of the API and the admin UI, such as 443 [default: 8080]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     api_port: Option<u16>,
@@ -109,6 +112,7 @@ pub fn run(arguments: &Arguments) -> Result<(), Failure> {
     let expires = certificates::add(&arguments.certificates, previous, is_adopted, &mut new)?;
     let settings = node::Settings {
         mesh_names: Host::parse_all(&arguments.mesh_name).map_err(invalid)?,
+        trusted_proxies: arguments.trusted_proxy.clone(),
         backup_dir: arguments.backup_dir.as_deref().map(|dir| trim(dir).to_owned()),
         backup_on_same_disk: arguments.backup_on_same_disk,
     };

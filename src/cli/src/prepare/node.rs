@@ -37,6 +37,7 @@ const HEADER: &str = "\
 /// The settings that options replace. Without the option, a node keeps its previous value.
 pub(super) struct Settings {
     pub(super) mesh_names: Vec<Host>,
+    pub(super) trusted_proxies: Vec<String>,
     pub(super) backup_dir: Option<String>,
     pub(super) backup_on_same_disk: bool,
 }
@@ -160,6 +161,10 @@ fn set_cluster(
         let names = if settings.mesh_names.is_empty() { hosts } else { &settings.mesh_names };
         let names: Vec<_> = names.iter().map(Host::as_str).collect();
         section(config, "mesh").insert("advertise".into(), names.into());
+    }
+    if !settings.trusted_proxies.is_empty() {
+        let proxies = settings.trusted_proxies.clone();
+        section(config, "gateway").insert("trusted_proxies".into(), proxies.into());
     }
     if let Some(dir) = &settings.backup_dir {
         let backup = section(config, "backup");
