@@ -98,6 +98,39 @@ fn in_both_schemas(postgres: &Server, statements: &str) -> String {
 }
 
 #[test]
+fn missing_postgres_events_are_found_unless_they_are_the_oldest() {
+    run_scenario(1, async |fixture| {
+        let Some(postgres) = Server::prepare(Kind::Postgres).started("").await else { return };
+        let [device] = start_devices(&fixture, "north").await;
+        let sinks = create_sinks(&fixture, &postgres).await;
+        for version in 1..=3 {
+            write_all(&fixture, &device, version).await;
+        }
+        put(&fixture, &device, "orders:last", json!({ "version": 1 })).await;
+        settle(&fixture, &sinks).await;
+        let damage = "DELETE FROM events WHERE document_id = 'orders:0' OR (document_id, document_sequence) IN
+            (('orders:1', 1), ('orders:2', 2), ('orders:3', 3))";
+        let gaps = ["orders:2 different", "orders:3 different"];
+        in_both_schemas(&postgres, damage);
+        assert_results(&verify(&fixture, &sinks, false).await, "failed", "--repair", &gaps);
+
+        for sink in &sinks {
+            fixture.sink(&format!("seek {sink} --to beginning")).json();
+        }
+        settle(&fixture, &sinks).await;
+        assert_eq!(
+            in_both_schemas(&postgres, "SELECT count(*) FROM events"),
+            "SET\n16\n".repeat(2)
+        );
+        assert_results(&verify(&fixture, &sinks, false).await, "done", "no differences in 6 ", &[]);
+
+        in_both_schemas(&postgres, damage);
+        assert_results(&verify(&fixture, &sinks, true).await, "done", "repaired 2", &gaps);
+        assert_results(&verify(&fixture, &sinks, false).await, "done", "no differences in 6 ", &[]);
+    });
+}
+
+#[test]
 fn postgres_rows_that_were_deleted_edited_or_added_are_found_and_repaired() {
     run_scenario(1, async |fixture| {
         let Some(mut postgres) = Server::prepare(Kind::Postgres).started("").await else { return };

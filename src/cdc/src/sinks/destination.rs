@@ -256,6 +256,8 @@ pub enum StoredContent {
     Document(String),
     /// A record of the document's deletion.
     Deleted,
+    /// A copy that equals no document, because the destination has too many or too few records of it.
+    Inconsistent,
 }
 
 /// Receives a sink's events in batches. Each sink type has an implementation.

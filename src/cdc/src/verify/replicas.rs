@@ -92,6 +92,7 @@ impl Replica {
     fn of(content: &StoredContent) -> Option<Self> {
         let state = match content {
             StoredContent::Deleted => State::Deleted,
+            StoredContent::Inconsistent => State::Corrupt,
             StoredContent::Document(json) => {
                 digest(json.as_bytes()).map_or(State::Corrupt, State::Content)
             }

@@ -88,8 +88,7 @@ pub(super) async fn read_back(
         }
         for ((app, document), Positions { live, .. }) in documents {
             stale.insert((app.clone(), document.clone()), live);
-            // No document equals this text.
-            let content = StoredContent::Document("stale records".to_owned());
+            let content = StoredContent::Inconsistent;
             found.send(Stored { app, document, content }).await.ok();
         }
     }

@@ -23,6 +23,8 @@ mod erasures;
 #[cfg(feature = "postgres")]
 mod errors;
 #[cfg(feature = "postgres")]
+mod event_gaps;
+#[cfg(feature = "postgres")]
 mod fence;
 #[cfg(feature = "postgres")]
 mod migration;

@@ -1,8 +1,9 @@
-//! Reads the table `documents` for `sink verify`.
+//! Reads the tables for `sink verify`.
 
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
 use tokio::sync::mpsc;
 
+use super::event_gaps;
 use super::sql::{Sql, column};
 use super::text::Charset;
 use crate::sinks::{Failure, Stored, StoredContent};
@@ -12,12 +13,13 @@ use crate::sinks::{Failure, Stored, StoredContent};
 const PAGE: &str = "
     SELECT app_id::text, document_id::text,
            CASE WHEN NOT deleted THEN coalesce(content::text, 'null')
-                WHEN content IS NOT NULL THEN jsonb_build_object('deleted', true, 'content', content)::text END
+                WHEN content IS NOT NULL THEN jsonb_build_object('deleted', true, 'content', content)::text END,
+           sequence
     FROM (
-        SELECT app_id, document_id, deleted, content, sum(pg_column_size(content)) OVER (
+        SELECT app_id, document_id, sequence, deleted, content, sum(pg_column_size(content)) OVER (
             ORDER BY app_id, document_id ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS bytes_before
         FROM (
-            SELECT app_id, document_id, deleted, content FROM {schema}.documents
+            SELECT app_id, document_id, sequence, deleted, content FROM {schema}.documents
             WHERE org_id = $1 AND (org_id, app_id, document_id) > ($1, $2, $3)
             ORDER BY org_id, app_id, document_id LIMIT 1000) next_rows) page
     WHERE coalesce(bytes_before, 0) < 1048576
@@ -31,6 +33,7 @@ pub(super) async fn send_all(
     charset: &Charset,
     found: mpsc::Sender<Stored>,
 ) -> Result<(), Failure> {
+    let mut histories = event_gaps::read(sql, org).await?;
     let mut app = String::new();
     let mut key = String::new();
     loop {
@@ -41,11 +44,19 @@ pub(super) async fn send_all(
         for row in page {
             app = column(&row, 0)?;
             key = column(&row, 1)?;
-            let content: Option<String> = column(&row, 2)?;
+            let newest = column(&row, 3)?;
+            let history = histories.remove(&(app.clone(), key.clone()));
+            let content = match column(&row, 2)? {
+                None => StoredContent::Deleted,
+                Some(_) if history.is_some_and(|history| history.lacks_events(newest)) => {
+                    StoredContent::Inconsistent
+                }
+                Some(content) => StoredContent::Document(content),
+            };
             let stored = Stored {
                 app: AppId::from_trusted(app.as_str()),
                 document: DocumentKey::from_trusted(charset.original_key(&key).as_str()),
-                content: content.map_or(StoredContent::Deleted, StoredContent::Document),
+                content,
             };
             if found.send(stored).await.is_err() {
                 return Ok(());
