@@ -1,3 +1,4 @@
+import adapter from '@sveltejs/adapter-static';
 import { sveltekit } from '@sveltejs/kit/vite';
 import { defineConfig, type Plugin } from 'vitest/config';
 import { Balancer } from './tests/support/balancer.ts';
@@ -20,8 +21,19 @@ const balance: Plugin = {
   },
 };
 
+// The UI is a single file: during a rolling upgrade, a second request could reach a node with another build.
+// Only the map's library is separate, and src/lib/map/library.ts checks its hash.
+const kit = sveltekit({
+  compilerOptions: { warningFilter: ({ filename }) => !filename?.includes('.svelte-kit') },
+  adapter: adapter({ pages: '.svelte-kit/site', fallback: 'index.html' }),
+  output: { bundleStrategy: 'inline' },
+  paths: { base: '/_', relative: false },
+  // The default name is the build time, which would make builds non-reproducible. src/lib/api/build.ts detects upgrades.
+  version: { name: 'peat-gateway', pollInterval: 0 },
+});
+
 export default defineConfig({
-  plugins: [balance, sveltekit()],
+  plugins: [balance, kit],
   logLevel: 'warn',
   build: {
     target: BROWSERS,

@@ -28,5 +28,5 @@ export function setParams(values: Record<string, string | number>) {
     if (value === '') url.searchParams.delete(name);
     else url.searchParams.set(name, String(value));
   }
-  return goto(url, { replaceState: true, keepFocus: true, noScroll: true });
+  return goto(url, { replace: true, reset: false });
 }

@@ -1,8 +1,8 @@
 <script lang="ts">
   import { page } from '$app/state';
-  import { to } from '$lib/address';
-  import Empty from '$lib/components/Empty.svelte';
-  import Heading from '$lib/components/Heading.svelte';
+  import { to } from '#lib/address.ts';
+  import Empty from '#lib/components/Empty.svelte';
+  import Heading from '#lib/components/Heading.svelte';
 </script>
 
 <Heading title={page.status === 404 ? 'Page not found' : 'Failed to load this page'} />

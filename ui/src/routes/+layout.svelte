@@ -2,13 +2,13 @@
   import '../app.css';
   import { onMount } from 'svelte';
   import { page } from '$app/state';
-  import { session } from '$lib/api/session.svelte';
-  import Failure from '$lib/components/Failure.svelte';
-  import Icon from '$lib/components/Icon.svelte';
-  import { preferences } from '$lib/preferences.svelte';
-  import Banner from '$lib/shell/Banner.svelte';
-  import Shell from '$lib/shell/Shell.svelte';
-  import SignIn from '$lib/shell/SignIn.svelte';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Failure from '#lib/components/Failure.svelte';
+  import Icon from '#lib/components/Icon.svelte';
+  import { preferences } from '#lib/preferences.svelte.ts';
+  import Banner from '#lib/shell/Banner.svelte';
+  import Shell from '#lib/shell/Shell.svelte';
+  import SignIn from '#lib/shell/SignIn.svelte';
 
   let { children } = $props();
   onMount(() => void session.start());

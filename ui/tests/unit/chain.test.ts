@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { type AuditEntry, chainFault } from '$lib/audit/chain';
+import { type AuditEntry, chainFault } from '#lib/audit/chain.ts';
 
 /** The Rust tests check the same files. */
 const load = (name: string): AuditEntry[] =>

@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { send } from '$lib/api/client';
+import { send } from '#lib/api/client.ts';
 
 /** Sends one write to a mock gateway that returns these statuses, repeating the last one indefinitely. */
 async function write(...statuses: number[]) {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { cellText, deriveColumns, valueAt } from '$lib/documents/columns';
-import { parseJson } from '$lib/text/json';
+import { cellText, deriveColumns, valueAt } from '#lib/documents/columns.ts';
+import { parseJson } from '#lib/text/json.ts';
 
 test("the default columns are a filter's fields, and then the most common ones", () => {
   const contents = [

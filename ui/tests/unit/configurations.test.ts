@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { addressFault, demoCommand, peatNodeCommand, peersToml } from '$lib/devices/configurations';
+import { addressFault, demoCommand, peatNodeCommand, peersToml } from '#lib/devices/configurations.ts';
 
 const credentials = { device_app_id: 'a "b"\\', shared_key: 'A+/=', gateway_id: 'ab' };
 

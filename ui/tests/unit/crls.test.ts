@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { groupCrls } from '$lib/access/crls';
+import { groupCrls } from '#lib/access/crls.ts';
 
 test('a CRL is shown once per state, so that one node with a problem stands out', () => {
   const current = { source: 'import', issuer: 'CN=CA', detail: 'is up to date', ok: true };

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { readFileSync } from 'node:fs';
-import { Entered, durationInWords } from '$lib/forms/fields';
-import { parseDuration, spellOut } from '$lib/text/durations';
-import { periodOption } from '$lib/text/shell';
-import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+import { Entered, durationInWords } from '#lib/forms/fields.ts';
+import { parseDuration, spellOut } from '#lib/text/durations.ts';
+import { periodOption } from '#lib/text/shell.ts';
+import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
 test("durations have the same results as in the gateway's parser", () => {
   const table = readFileSync(new URL('../../../src/config/src/duration/cases.txt', import.meta.url), 'utf8');

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { withUtcTimes } from '$lib/documents/filter-times';
-import { preferences } from '$lib/preferences.svelte';
-import { fromTimeInput } from '$lib/text/time';
+import { withUtcTimes } from '#lib/documents/filter-times.ts';
+import { preferences } from '#lib/preferences.svelte.ts';
+import { fromTimeInput } from '#lib/text/time.ts';
 
 const SHORT_DAY = '(@modified >= "2026-03-28T23:00:00.000Z" and @modified < "2026-03-29T22:00:00.000Z")';
 

@@ -1,9 +1,9 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { getReply } from '$lib/api/client';
-import { LIVE_MS_MAX, freshnessOf } from '$lib/map/freshness';
-import { Poll } from '$lib/map/poll.svelte';
+import { getReply } from '#lib/api/client.ts';
+import { LIVE_MS_MAX, freshnessOf } from '#lib/map/freshness.ts';
+import { Poll } from '#lib/map/poll.svelte.ts';
 
-vi.mock('$lib/api/client', () => ({
+vi.mock('#lib/api/client.ts', () => ({
   getReply: vi.fn(),
   delay: (ms: number) => new Promise((resolve) => setTimeout(resolve, ms)),
 }));

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 
-import { type Entered, withoutKind } from '$lib/forms/fields';
+import { type Entered, withoutKind } from '#lib/forms/fields.ts';
 
 test("changing a form's kind keeps only what every kind has", () => {
   const fieldsOf = (form: Entered) =>

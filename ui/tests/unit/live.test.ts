@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { Resource } from '$lib/api/cache';
-import { WINDOW_MS, changeRate, seriesOf, withPoint } from '$lib/api/series';
-import { axisStart, axisTop, runsOf, timeTicks } from '$lib/components/axes';
-import { holdOrder } from '$lib/components/order';
-import { mergeValues } from '$lib/forms/merge';
+import { Resource } from '#lib/api/cache.ts';
+import { WINDOW_MS, changeRate, seriesOf, withPoint } from '#lib/api/series.ts';
+import { axisStart, axisTop, runsOf, timeTicks } from '#lib/components/axes.ts';
+import { holdOrder } from '#lib/components/order.ts';
+import { mergeValues } from '#lib/forms/merge.ts';
 
 const point = (at: number, head: number) => ({ at, head, sinks: {} });
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { CLUSTER_RADIUS_PX, clustersOf, placeLabels } from '$lib/map/clusters';
-import { unitsOf } from '$lib/map/units';
-import { type Point, ZOOM_MAX, extentOf, formatView, parseView } from '$lib/map/view';
+import { CLUSTER_RADIUS_PX, clustersOf, placeLabels } from '#lib/map/clusters.ts';
+import { unitsOf } from '#lib/map/units.ts';
+import { type Point, ZOOM_MAX, extentOf, formatView, parseView } from '#lib/map/view.ts';
 
 test('10,000 points are each in exactly one cluster, and no clusters overlap', () => {
   const points = Array.from({ length: 10_000 }, (_, index) => ({

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { pairFields } from '$lib/documents/pairs';
+import { pairFields } from '#lib/documents/pairs.ts';
 
 test('versions are paired field by field', () => {
   const left = { same: 1, gone: { a: null }, list: [1, 2], type: { 0: 'x' }, empty: [] };

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { pathsOf } from '$lib/devices/paths';
+import { pathsOf } from '#lib/devices/paths.ts';
 
 test('each device is drawn on one path, and a connection overrides a relay', () => {
   const states = {

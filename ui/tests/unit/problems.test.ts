@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { ClusterStatus } from '$lib/cluster/members';
-import { needOf } from '$lib/overview/problems';
+import type { ClusterStatus } from '#lib/cluster/members.ts';
+import { needOf } from '#lib/overview/problems.ts';
 
 const UPGRADE = {
   kind: 'upgrade',

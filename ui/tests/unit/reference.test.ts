@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { type OpenApi, membersOf, operationsOf, search, typeName } from '$lib/reference/openapi';
+import { type OpenApi, membersOf, operationsOf, search, typeName } from '#lib/reference/openapi.ts';
 
 const api: OpenApi = JSON.parse(readFileSync('../docs/reference/openapi.json', 'utf8'));
 const fields = (name: string) =>

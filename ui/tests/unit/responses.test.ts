@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { readableResponse, storedResponse } from '$lib/sinks/responses';
-import { type Sink } from '$lib/sinks/states';
+import { readableResponse, storedResponse } from '#lib/sinks/responses.ts';
+import { type Sink } from '#lib/sinks/states.ts';
 
 const WEBHOOK = { sink_type: { Webhook: {} } } as Sink;
 const POSTGRES = { sink_type: { Postgres: {} } } as Sink;

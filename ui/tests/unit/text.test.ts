@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import { execFileSync } from 'node:child_process';
-import { preferences } from '$lib/preferences.svelte';
-import { pageOfPasted } from '$lib/shell/pasted';
-import { patchSummary } from '$lib/text/json';
-import { compareKey, derivedName, listHasKey, nameWarnings, withMarks } from '$lib/text/names';
-import { commandLine, shellWord } from '$lib/text/shell';
-import { clockTime, fromTimeInput, toTimeInput, zoneName } from '$lib/text/time';
-import { BYTE_UNITS, duration, exactQuantity, parseBytes } from '$lib/text/units';
+import { preferences } from '#lib/preferences.svelte.ts';
+import { pageOfPasted } from '#lib/shell/pasted.ts';
+import { patchSummary } from '#lib/text/json.ts';
+import { compareKey, derivedName, listHasKey, nameWarnings, withMarks } from '#lib/text/names.ts';
+import { commandLine, shellWord } from '#lib/text/shell.ts';
+import { clockTime, fromTimeInput, toTimeInput, zoneName } from '#lib/text/time.ts';
+import { BYTE_UNITS, duration, exactQuantity, parseBytes } from '#lib/text/units.ts';
 
 test('sizes are parsed in common notations, and round-trip exactly through a form', () => {
   expect(parseBytes('1.5gib')).toBe(1.5 * 2 ** 30);

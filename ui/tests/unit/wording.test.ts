@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { Problem } from '$lib/api/problem';
-import type { Schemas } from '$lib/api/routes';
-import { actionPhrase } from '$lib/audit/log';
-import { targetName } from '$lib/audit/target';
-import { queryWarnings } from '$lib/documents/warnings';
+import { Problem } from '#lib/api/problem.ts';
+import type { Schemas } from '#lib/api/routes.ts';
+import { actionPhrase } from '#lib/audit/log.ts';
+import { targetName } from '#lib/audit/target.ts';
+import { queryWarnings } from '#lib/documents/warnings.ts';
 
 const EMPTY_PAGE: Schemas['QueryResult'] = { documents: [], unknown: 0, complete: true };
 

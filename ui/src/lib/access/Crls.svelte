@@ -1,11 +1,11 @@
 <!-- @component The state of a certificate provider's revocation lists on each node. -->
 <script lang="ts">
-  import { type Provider, deleteCrl, groupCrls, importCrl, readCrls } from '$lib/access/crls';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
+  import { type Provider, deleteCrl, groupCrls, importCrl, readCrls } from '#lib/access/crls.ts';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
 
   let { provider }: { provider: Provider } = $props();
 </script>

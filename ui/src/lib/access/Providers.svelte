@@ -1,5 +1,5 @@
 <script lang="ts">
-  import Crls from '$lib/access/Crls.svelte';
+  import Crls from '#lib/access/Crls.svelte';
   import {
     PROVIDER_KINDS,
     certificateUrls,
@@ -8,16 +8,16 @@
     createProvider,
     deleteProvider,
     toggleProvider,
-  } from '$lib/access/providers';
-  import Scim from '$lib/access/Scim.svelte';
-  import { read } from '$lib/api/cache';
-  import Code from '$lib/components/Code.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { inWords } from '$lib/text/names';
+  } from '#lib/access/providers.ts';
+  import Scim from '#lib/access/Scim.svelte';
+  import { read } from '#lib/api/cache.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { inWords } from '#lib/text/names.ts';
 
   let { org_id }: { org_id?: string } = $props();
 </script>

@@ -1,18 +1,18 @@
 <script lang="ts">
-  import { changeRule, createRule, deleteRule } from '$lib/access/rules';
-  import { read } from '$lib/api/cache';
-  import { send } from '$lib/api/client';
-  import type { InOrganization } from '$lib/api/routes';
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import { rightsSummary } from '$lib/devices/rights';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import Question from '$lib/forms/Question.svelte';
-  import { Entered, type FieldSpec, type Values } from '$lib/forms/fields';
-  import { asSentence, inWords } from '$lib/text/names';
+  import { changeRule, createRule, deleteRule } from '#lib/access/rules.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { send } from '#lib/api/client.ts';
+  import type { InOrganization } from '#lib/api/routes.ts';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import { rightsSummary } from '#lib/devices/rights.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import Question from '#lib/forms/Question.svelte';
+  import { Entered, type FieldSpec, type Values } from '#lib/forms/fields.ts';
+  import { asSentence, inWords } from '#lib/text/names.ts';
 
   let { org_id }: InOrganization = $props();
   let values = $state<Values>({ form: 'claims' });

@@ -1,17 +1,17 @@
 <!-- @component A provider's SCIM endpoint. -->
 <script lang="ts">
-  import { disableScim, issueScimToken } from '$lib/access/lifecycle';
-  import ScimTrust from '$lib/access/ScimTrust.svelte';
-  import { read } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
-  import type { RowOf } from '$lib/api/routes';
-  import { session } from '$lib/api/session.svelte';
-  import Code from '$lib/components/Code.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import { relativeTime } from '$lib/text/time';
-  import { amount } from '$lib/text/units';
+  import { disableScim, issueScimToken } from '#lib/access/lifecycle.ts';
+  import ScimTrust from '#lib/access/ScimTrust.svelte';
+  import { read } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import type { RowOf } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import { relativeTime } from '#lib/text/time.ts';
+  import { amount } from '#lib/text/units.ts';
 
   let { provider }: { provider: RowOf<'/access/idps'> } = $props();
 </script>

@@ -1,14 +1,14 @@
 <!-- @component Whether a provider's SCIM directory is up to date, and whom it doesn't match. -->
 <script lang="ts">
-  import { editScimTrust } from '$lib/access/lifecycle';
-  import { read } from '$lib/api/cache';
-  import type { RowOf } from '$lib/api/routes';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
+  import { editScimTrust } from '#lib/access/lifecycle.ts';
+  import { read } from '#lib/api/cache.ts';
+  import type { RowOf } from '#lib/api/routes.ts';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
 
   let { provider }: { provider: RowOf<'/access/idps'> } = $props();
 </script>

@@ -1,14 +1,14 @@
 <script lang="ts">
-  import { endSession } from '$lib/access/acts';
-  import { read } from '$lib/api/cache';
-  import { listQuery } from '$lib/api/listing';
-  import type { QueryOf } from '$lib/api/routes';
-  import { session } from '$lib/api/session.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { inWords } from '$lib/text/names';
+  import { endSession } from '#lib/access/acts.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { listQuery } from '#lib/api/listing.ts';
+  import type { QueryOf } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Name from '#lib/components/Name.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { inWords } from '#lib/text/names.ts';
 
   let { query }: { query: QueryOf<'/access/sessions'> } = $props();
 </script>

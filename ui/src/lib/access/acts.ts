@@ -1,11 +1,11 @@
-import { SCOPE_FIELDS, providerField, rolesByPower } from '$lib/access/scope';
-import { send } from '$lib/api/client';
-import type { RowOf } from '$lib/api/routes';
-import { obtainSecret } from '$lib/api/secrets';
-import type { Scope } from '$lib/api/session.svelte';
-import type { Act } from '$lib/forms/acts.svelte';
-import { Entered, type FieldSpec, REASON, type Values, reasonOption, toValues } from '$lib/forms/fields';
-import { commandLine, periodOption } from '$lib/text/shell';
+import { SCOPE_FIELDS, providerField, rolesByPower } from '#lib/access/scope.ts';
+import { send } from '#lib/api/client.ts';
+import type { RowOf } from '#lib/api/routes.ts';
+import { obtainSecret } from '#lib/api/secrets.ts';
+import type { Scope } from '#lib/api/session.svelte.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { Entered, type FieldSpec, REASON, type Values, reasonOption, toValues } from '#lib/forms/fields.ts';
+import { commandLine, periodOption } from '#lib/text/shell.ts';
 
 type Binding = RowOf<'/access/bindings'>;
 type ApiToken = RowOf<'/access/tokens'>;

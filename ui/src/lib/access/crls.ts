@@ -1,11 +1,11 @@
 // The revocation lists of a certificate provider.
 
-import { read } from '$lib/api/cache';
-import { send, upload } from '$lib/api/client';
-import type { AnswerOf, RowOf } from '$lib/api/routes';
-import type { Act } from '$lib/forms/acts.svelte';
-import { compareNames } from '$lib/text/names';
-import { commandLine } from '$lib/text/shell';
+import { read } from '#lib/api/cache.ts';
+import { send, upload } from '#lib/api/client.ts';
+import type { AnswerOf, RowOf } from '#lib/api/routes.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { compareNames } from '#lib/text/names.ts';
+import { commandLine } from '#lib/text/shell.ts';
 
 export type Provider = RowOf<'/access/idps'>;
 

@@ -1,13 +1,13 @@
 // Offboarding, and a provider's SCIM token.
 
-import { providerField } from '$lib/access/scope';
-import { readOnce, send } from '$lib/api/client';
-import type { RowOf, Schemas } from '$lib/api/routes';
-import type { Scope } from '$lib/api/session.svelte';
-import type { Act } from '$lib/forms/acts.svelte';
-import { type Entered, REASON, reasonOption } from '$lib/forms/fields';
-import { commandLine, periodOption } from '$lib/text/shell';
-import { DAY_MS } from '$lib/text/units';
+import { providerField } from '#lib/access/scope.ts';
+import { readOnce, send } from '#lib/api/client.ts';
+import type { RowOf, Schemas } from '#lib/api/routes.ts';
+import type { Scope } from '#lib/api/session.svelte.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { type Entered, REASON, reasonOption } from '#lib/forms/fields.ts';
+import { commandLine, periodOption } from '#lib/text/shell.ts';
+import { DAY_MS } from '#lib/text/units.ts';
 
 type Provider = RowOf<'/access/idps'>;
 

@@ -1,13 +1,13 @@
 // Identity providers of an organization, or of the platform if no organization is given.
 
-import { send } from '$lib/api/client';
-import type { BodyOf, RowOf } from '$lib/api/routes';
-import type { Act } from '$lib/forms/acts.svelte';
-import { Entered, type FieldSpec, REASON, type Values, reasonOption, toValues } from '$lib/forms/fields';
-import { changedFields } from '$lib/forms/merge';
-import { asSentence } from '$lib/text/names';
-import { commandLine } from '$lib/text/shell';
-import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+import { send } from '#lib/api/client.ts';
+import type { BodyOf, RowOf } from '#lib/api/routes.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { Entered, type FieldSpec, REASON, type Values, reasonOption, toValues } from '#lib/forms/fields.ts';
+import { changedFields } from '#lib/forms/merge.ts';
+import { asSentence } from '#lib/text/names.ts';
+import { commandLine } from '#lib/text/shell.ts';
+import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
 type Provider = RowOf<'/access/idps'>;
 type Setting = FieldSpec & { reader?: 'list' | 'integer' | 'pairs' | 'milliseconds' | 'seconds' | 'flag' };

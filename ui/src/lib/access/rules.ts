@@ -1,13 +1,13 @@
 // Admission rules decide, from an identity provider's claims, which devices may enroll and their permissions.
 
-import { send } from '$lib/api/client';
-import type { InOrganization, RowOf } from '$lib/api/routes';
-import { RIGHTS_FIELDS, permitValues, rightsOf, rightsOptions } from '$lib/devices/rights';
-import type { Act } from '$lib/forms/acts.svelte';
-import { Entered, type FieldSpec, REASON, reasonOption, toValues } from '$lib/forms/fields';
-import { shortId } from '$lib/text/names';
-import { commandLine } from '$lib/text/shell';
-import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+import { send } from '#lib/api/client.ts';
+import type { InOrganization, RowOf } from '#lib/api/routes.ts';
+import { RIGHTS_FIELDS, permitValues, rightsOf, rightsOptions } from '#lib/devices/rights.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { Entered, type FieldSpec, REASON, reasonOption, toValues } from '#lib/forms/fields.ts';
+import { shortId } from '#lib/text/names.ts';
+import { commandLine } from '#lib/text/shell.ts';
+import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
 type Rule = RowOf<'/orgs/{org_id}/policy-rules'>;
 

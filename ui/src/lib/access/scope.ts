@@ -1,7 +1,7 @@
-import { param } from '$lib/address';
-import { read } from '$lib/api/cache';
-import { type Scope, session } from '$lib/api/session.svelte';
-import type { FieldSpec } from '$lib/forms/fields';
+import { param } from '#lib/address.ts';
+import { read } from '#lib/api/cache.ts';
+import { type Scope, session } from '#lib/api/session.svelte.ts';
+import type { FieldSpec } from '#lib/forms/fields.ts';
 
 /** Returns the organization to list access for: the filter's, or the user's own if they can't see all. */
 export function accessScope(): { org_id?: string } {

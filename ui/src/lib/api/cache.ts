@@ -2,10 +2,10 @@
 // watch stream invalidates it.
 
 import { createSubscriber } from 'svelte/reactivity';
-import { type Reply, getReply } from '$lib/api/client';
-import { connection } from '$lib/api/connection.svelte';
-import { Problem } from '$lib/api/problem';
-import { type AnswerOf, type PathOf, type QueryOf, type Route, urlOf } from '$lib/api/routes';
+import { type Reply, getReply } from '#lib/api/client.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { Problem } from '#lib/api/problem.ts';
+import { type AnswerOf, type PathOf, type QueryOf, type Route, urlOf } from '#lib/api/routes.ts';
 
 /** Minimum interval between refreshes of a resource, per loaded page. */
 const REFRESH_GAP_MS = 1000;

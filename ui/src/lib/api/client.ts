@@ -1,8 +1,8 @@
 // Each request may reach a different node, and any node may fail. Reads require the highest index seen so
 // far. Writes are retried with the same idempotency key until their outcome is known.
 
-import { FAILOVER_MS, connection } from '$lib/api/connection.svelte';
-import { Problem } from '$lib/api/problem';
+import { FAILOVER_MS, connection } from '#lib/api/connection.svelte.ts';
+import { Problem } from '#lib/api/problem.ts';
 import {
   type AnswerOf,
   type BodyOf,
@@ -12,8 +12,8 @@ import {
   type Route,
   type Schemas,
   urlOf,
-} from '$lib/api/routes';
-import { parseJson } from '$lib/text/json';
+} from '#lib/api/routes.ts';
+import { parseJson } from '#lib/text/json.ts';
 
 const RETRY_DELAY_MS_MIN = 200;
 const RETRY_DELAY_MS_MAX = 5000;

@@ -1,8 +1,8 @@
-import { type Reply, getReply } from '$lib/api/client';
-import { connection } from '$lib/api/connection.svelte';
-import { type AnswerOf, urlOf } from '$lib/api/routes';
-import { type FlowPoint, type Measure, WINDOW_MS, seriesOf, withPoint } from '$lib/api/series';
-import { session } from '$lib/api/session.svelte';
+import { type Reply, getReply } from '#lib/api/client.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { type AnswerOf, urlOf } from '#lib/api/routes.ts';
+import { type FlowPoint, type Measure, WINDOW_MS, seriesOf, withPoint } from '#lib/api/series.ts';
+import { session } from '#lib/api/session.svelte.ts';
 
 async function recentFlows() {
   const all: AnswerOf<'/flow'> = [];

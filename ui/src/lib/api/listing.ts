@@ -1,7 +1,7 @@
 // The gateway searches, filters, sorts and counts lists. A page keeps these choices in its query string.
 
-import { pickParams } from '$lib/address';
-import type { Choice } from '$lib/forms/fields';
+import { pickParams } from '#lib/address.ts';
+import type { Choice } from '#lib/forms/fields.ts';
 
 /** The controls of a table whose source is read with `listQuery()`. */
 export interface Listing {

@@ -1,4 +1,4 @@
-import type { Schemas } from '$lib/api/routes';
+import type { Schemas } from '#lib/api/routes.ts';
 
 /** An error response from the gateway, or a network failure. Status 0 means that there was no response. */
 export class Problem extends Error {

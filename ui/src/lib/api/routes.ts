@@ -1,6 +1,6 @@
 // Request types derived from the OpenAPI document. A route is identified by its path template.
 
-import { withUtcTimes } from '$lib/documents/filter-times';
+import { withUtcTimes } from '#lib/documents/filter-times.ts';
 import type { components, paths } from './schema';
 
 export type Schemas = components['schemas'];

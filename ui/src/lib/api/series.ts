@@ -1,7 +1,7 @@
 // Rates are differences of replicated counters, so every node shows the same ones.
 
-import type { RowOf } from '$lib/api/routes';
-import { sumOf } from '$lib/text/units';
+import type { RowOf } from '#lib/api/routes.ts';
+import { sumOf } from '#lib/text/units.ts';
 
 export type FlowPoint = RowOf<'/flow'>['points'][number];
 type Sample = { at: number; value: number };

@@ -1,10 +1,10 @@
 // The credential is an HttpOnly cookie. This module only knows who is signed in and their permissions.
 
-import { read } from '$lib/api/cache';
-import { getReply, send } from '$lib/api/client';
-import { connection } from '$lib/api/connection.svelte';
-import { Problem } from '$lib/api/problem';
-import type { AnswerOf } from '$lib/api/routes';
+import { read } from '#lib/api/cache.ts';
+import { getReply, send } from '#lib/api/client.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { Problem } from '#lib/api/problem.ts';
+import type { AnswerOf } from '#lib/api/routes.ts';
 
 export type Scope = { org_id?: string | null; app_id?: string | null };
 

@@ -1,7 +1,7 @@
 import { createParser } from 'eventsource-parser';
-import { delay, retryDelayMs } from '$lib/api/client';
-import { connection } from '$lib/api/connection.svelte';
-import { Problem } from '$lib/api/problem';
+import { delay, retryDelayMs } from '#lib/api/client.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { Problem } from '#lib/api/problem.ts';
 
 /** Idle timeout after which the stream reconnects. The gateway sends a comment every few seconds. */
 const SILENCE_MS_MAX = 20_000;

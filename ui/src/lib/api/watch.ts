@@ -1,13 +1,13 @@
 // All tabs share one stream of change notifications. The tab that holds a Web Lock relays it to the others.
 
-import { compareUi } from '$lib/api/build';
-import { invalidateWhere, read } from '$lib/api/cache';
-import { getReply } from '$lib/api/client';
-import { connection } from '$lib/api/connection.svelte';
-import { flow } from '$lib/api/flow.svelte';
-import { session } from '$lib/api/session.svelte';
-import { type StreamMessage, followStream, whileVisible } from '$lib/api/stream';
-import { hasMajority } from '$lib/cluster/members';
+import { compareUi } from '#lib/api/build.ts';
+import { invalidateWhere, read } from '#lib/api/cache.ts';
+import { getReply } from '#lib/api/client.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { flow } from '#lib/api/flow.svelte.ts';
+import { session } from '#lib/api/session.svelte.ts';
+import { type StreamMessage, followStream, whileVisible } from '#lib/api/stream.ts';
+import { hasMajority } from '#lib/cluster/members.ts';
 
 const HELLO_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 5000;

@@ -1,18 +1,18 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { flow } from '$lib/api/flow.svelte';
-  import Verdict from '$lib/audit/Verdict.svelte';
-  import type { AuditEntry } from '$lib/audit/chain';
-  import { type AuditQuery, actionPhrase, readAudit } from '$lib/audit/log';
-  import { targetName } from '$lib/audit/target';
-  import Id from '$lib/components/Id.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { sinkName } from '$lib/sinks/states';
-  import { inWords } from '$lib/text/names';
-  import { amount, duration } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import { flow } from '#lib/api/flow.svelte.ts';
+  import Verdict from '#lib/audit/Verdict.svelte';
+  import type { AuditEntry } from '#lib/audit/chain.ts';
+  import { type AuditQuery, actionPhrase, readAudit } from '#lib/audit/log.ts';
+  import { targetName } from '#lib/audit/target.ts';
+  import Id from '#lib/components/Id.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { sinkName } from '#lib/sinks/states.ts';
+  import { inWords } from '#lib/text/names.ts';
+  import { amount, duration } from '#lib/text/units.ts';
 
   /** A membership change or a leadership transfer is logged as `decided`, before it is carried out. */
   const SUCCESSES = ['done', 'decided'];

@@ -1,18 +1,18 @@
 <script lang="ts">
-  import { numberParam, param, pickParams, to } from '$lib/address';
-  import AuditLog from '$lib/audit/AuditLog.svelte';
-  import Retention from '$lib/audit/Retention.svelte';
-  import { forwardChain, signChain, stopForwarding, verifyChain } from '$lib/audit/acts';
-  import { actionPhrase, exportUrl, readChain, readForwarding, readMatches } from '$lib/audit/log';
-  import Jobs from '$lib/cluster/Jobs.svelte';
-  import Filter from '$lib/components/Filter.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import type { Choice } from '$lib/forms/fields';
-  import { destinationSummary } from '$lib/sinks/destination';
-  import { zoneName } from '$lib/text/time';
-  import { amount, matches } from '$lib/text/units';
+  import { numberParam, param, pickParams, to } from '#lib/address.ts';
+  import AuditLog from '#lib/audit/AuditLog.svelte';
+  import Retention from '#lib/audit/Retention.svelte';
+  import { forwardChain, signChain, stopForwarding, verifyChain } from '#lib/audit/acts.ts';
+  import { actionPhrase, exportUrl, readChain, readForwarding, readMatches } from '#lib/audit/log.ts';
+  import Jobs from '#lib/cluster/Jobs.svelte';
+  import Filter from '#lib/components/Filter.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import type { Choice } from '#lib/forms/fields.ts';
+  import { destinationSummary } from '#lib/sinks/destination.ts';
+  import { zoneName } from '#lib/text/time.ts';
+  import { amount, matches } from '#lib/text/units.ts';
 
   let { org_id }: { org_id?: string } = $props();
   const query = $derived({

@@ -1,14 +1,14 @@
 <!-- @component Placeholder for an object that does not exist. Shows who deleted it. -->
 <script lang="ts">
-  import { to } from '$lib/address';
-  import { session } from '$lib/api/session.svelte';
-  import AuditLog from '$lib/audit/AuditLog.svelte';
-  import { readAudit } from '$lib/audit/log';
-  import Empty from '$lib/components/Empty.svelte';
-  import Heading from '$lib/components/Heading.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { inWords } from '$lib/text/names';
+  import { to } from '#lib/address.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import AuditLog from '#lib/audit/AuditLog.svelte';
+  import { readAudit } from '#lib/audit/log.ts';
+  import Empty from '#lib/components/Empty.svelte';
+  import Heading from '#lib/components/Heading.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { inWords } from '#lib/text/names.ts';
 
   let { kind, org_id, id }: { kind: 'organization' | 'formation' | 'sink'; org_id: string; id?: string } =
     $props();

@@ -1,12 +1,12 @@
 <!-- @component How long a chain's entries are kept. Without an organization, it is the cluster's chain. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { send } from '$lib/api/client';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import type { Act } from '$lib/forms/acts.svelte';
-  import { spellOut } from '$lib/text/durations';
-  import { commandLine, periodOption } from '$lib/text/shell';
-  import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import { send } from '#lib/api/client.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import type { Act } from '#lib/forms/acts.svelte.ts';
+  import { spellOut } from '#lib/text/durations.ts';
+  import { commandLine, periodOption } from '#lib/text/shell.ts';
+  import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
   let { org_id }: { org_id?: string } = $props();
   const stored = $derived(

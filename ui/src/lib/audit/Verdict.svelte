@@ -1,12 +1,12 @@
 <!-- @component The result of verifying the displayed entries in this browser. -->
 <script lang="ts">
   import { onMount } from 'svelte';
-  import { type AuditEntry, chainFault } from '$lib/audit/chain';
-  import { type Testimony, forgetChain, witnessChain } from '$lib/audit/witness';
-  import Notice from '$lib/components/Notice.svelte';
-  import State from '$lib/components/State.svelte';
-  import { clockTime } from '$lib/text/time';
-  import { counted } from '$lib/text/units';
+  import { type AuditEntry, chainFault } from '#lib/audit/chain.ts';
+  import { type Testimony, forgetChain, witnessChain } from '#lib/audit/witness.ts';
+  import Notice from '#lib/components/Notice.svelte';
+  import State from '#lib/components/State.svelte';
+  import { clockTime } from '#lib/text/time.ts';
+  import { counted } from '#lib/text/units.ts';
 
   let { org_id, entries, filtered }: { org_id?: string; entries?: AuditEntry[]; filtered: boolean } =
     $props();

@@ -1,8 +1,8 @@
-import { readOnce, send } from '$lib/api/client';
-import type { AnswerOf, Schemas } from '$lib/api/routes';
-import type { Act } from '$lib/forms/acts.svelte';
-import { type Entered, type FieldSpec, REASON, reasonOption, toValues } from '$lib/forms/fields';
-import { KEEPS_CREDENTIALS, REMOVE_CREDENTIALS_FIELD, keptCredentials } from '$lib/sinks/credentials';
+import { readOnce, send } from '#lib/api/client.ts';
+import type { AnswerOf, Schemas } from '#lib/api/routes.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { type Entered, type FieldSpec, REASON, reasonOption, toValues } from '#lib/forms/fields.ts';
+import { KEEPS_CREDENTIALS, REMOVE_CREDENTIALS_FIELD, keptCredentials } from '#lib/sinks/credentials.ts';
 import {
   FORWARDING_KIND_FIELD,
   credentialFields,
@@ -11,9 +11,9 @@ import {
   destinationValues,
   settingFields,
   signingSecret,
-} from '$lib/sinks/destination';
-import { commandLine } from '$lib/text/shell';
-import { amount } from '$lib/text/units';
+} from '#lib/sinks/destination.ts';
+import { commandLine } from '#lib/text/shell.ts';
+import { amount } from '#lib/text/units.ts';
 
 type Forwarding = AnswerOf<'/cluster/audit/forwarding'>['forwarding'];
 

@@ -1,6 +1,6 @@
 // The browser recomputes the audit log's hashes, so that it doesn't have to trust the gateway's.
 
-import type { Schemas } from '$lib/api/routes';
+import type { Schemas } from '#lib/api/routes.ts';
 
 export type AuditEntry = Schemas['AuditEntryView'];
 type Item = number | string | Item[];

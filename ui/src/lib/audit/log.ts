@@ -1,9 +1,9 @@
 // Organization and cluster audit logs have the same routes. Omitting the organization selects the cluster's.
 
-import { read } from '$lib/api/cache';
-import { readOnce } from '$lib/api/client';
-import { type QueryOf, urlOf } from '$lib/api/routes';
-import { inWords } from '$lib/text/names';
+import { read } from '#lib/api/cache.ts';
+import { readOnce } from '#lib/api/client.ts';
+import { type QueryOf, urlOf } from '#lib/api/routes.ts';
+import { inWords } from '#lib/text/names.ts';
 
 export type AuditQuery = NonNullable<QueryOf<'/orgs/{org_id}/audit'>>;
 

@@ -1,7 +1,7 @@
 // An audit entry stores its target as `kind/path`, optionally followed by `: note`. This module is the UI's only
 // reader of that format.
 
-import { shortId } from '$lib/text/names';
+import { shortId } from '#lib/text/names.ts';
 
 const SINK_PATH = /^(sink\/[^/]+\/)(\w+)/;
 const KIND = /^[\w-]+\//;

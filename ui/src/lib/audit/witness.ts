@@ -1,9 +1,9 @@
 // Each browser stores the latest hash that it saw for a log. A rewritten log has a different hash there.
 
-import { readOnce } from '$lib/api/client';
-import { connection } from '$lib/api/connection.svelte';
-import { entryHash } from '$lib/audit/chain';
-import { fetchEntry } from '$lib/audit/log';
+import { readOnce } from '#lib/api/client.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { entryHash } from '#lib/audit/chain.ts';
+import { fetchEntry } from '#lib/audit/log.ts';
 
 interface Memory {
   number: number;

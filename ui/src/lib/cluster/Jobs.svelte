@@ -1,12 +1,12 @@
 <!-- @component Progress of the latest job of a kind, shown while it runs and for a while afterward. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { send } from '$lib/api/client';
-  import { connection } from '$lib/api/connection.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import type { Act } from '$lib/forms/acts.svelte';
-  import { amount, counted } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import { send } from '#lib/api/client.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import Notice from '#lib/components/Notice.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import type { Act } from '#lib/forms/acts.svelte.ts';
+  import { amount, counted } from '#lib/text/units.ts';
 
   const SHOWN_AFTER_MS = 10 * 60_000;
   let { kind, title, org_id, sink_id }: { kind: string; title: string; org_id?: string; sink_id?: string } =

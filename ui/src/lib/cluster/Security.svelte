@@ -1,15 +1,15 @@
 <!-- @component The cluster's idle timeouts, sign-in notice, classification banner and FIPS requirement. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { send } from '$lib/api/client';
-  import type { Schemas } from '$lib/api/routes';
-  import { session } from '$lib/api/session.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import type { Act } from '$lib/forms/acts.svelte';
-  import { type Entered, toValues } from '$lib/forms/fields';
-  import { changedFields } from '$lib/forms/merge';
-  import { spellOut } from '$lib/text/durations';
-  import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import { send } from '#lib/api/client.ts';
+  import type { Schemas } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Part from '#lib/components/Part.svelte';
+  import type { Act } from '#lib/forms/acts.svelte.ts';
+  import { type Entered, toValues } from '#lib/forms/fields.ts';
+  import { changedFields } from '#lib/forms/merge.ts';
+  import { spellOut } from '#lib/text/durations.ts';
+  import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
   const ROUTE = '/cluster/settings/security';
   const DEFAULT_IDLE_MS = 30 * 60_000;

@@ -1,13 +1,13 @@
-import { to } from '$lib/address';
-import { readOnce, send } from '$lib/api/client';
-import type { Schemas } from '$lib/api/routes';
-import { type ClusterStatus, type Member, memberTone, membersByName } from '$lib/cluster/members';
-import type { Act } from '$lib/forms/acts.svelte';
-import { type Choice, Entered, REASON } from '$lib/forms/fields';
-import { changedFields } from '$lib/forms/merge';
-import { sinkName } from '$lib/sinks/states';
-import { commandLine } from '$lib/text/shell';
-import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+import { to } from '#lib/address.ts';
+import { readOnce, send } from '#lib/api/client.ts';
+import type { Schemas } from '#lib/api/routes.ts';
+import { type ClusterStatus, type Member, memberTone, membersByName } from '#lib/cluster/members.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { type Choice, Entered, REASON } from '#lib/forms/fields.ts';
+import { changedFields } from '#lib/forms/merge.ts';
+import { sinkName } from '#lib/sinks/states.ts';
+import { commandLine } from '#lib/text/shell.ts';
+import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
 const CHANGE_MEMBERS = 'cluster-members:change';
 

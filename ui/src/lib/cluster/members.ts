@@ -1,8 +1,8 @@
-import { connection } from '$lib/api/connection.svelte';
-import type { Schemas } from '$lib/api/routes';
-import type { Tone } from '$lib/components/tone';
-import { compareNames, inWords } from '$lib/text/names';
-import { counted } from '$lib/text/units';
+import { connection } from '#lib/api/connection.svelte.ts';
+import type { Schemas } from '#lib/api/routes.ts';
+import type { Tone } from '#lib/components/tone.ts';
+import { compareNames, inWords } from '#lib/text/names.ts';
+import { counted } from '#lib/text/units.ts';
 
 export type ClusterStatus = Schemas['ClusterView'];
 export type Member = Schemas['NodeView'];

@@ -1,9 +1,9 @@
 <!-- @component A value over time, with its current value as the headline. Times without data stay empty. -->
 <script lang="ts">
-  import Table from '$lib/components/Table.svelte';
-  import { type Sample, axisTop, runsOf, spansDays, spansSeconds, timeTicks } from '$lib/components/axes';
-  import { clockTime, dayName, offsetMinutes, toTimeInput } from '$lib/text/time';
-  import { amount } from '$lib/text/units';
+  import Table from '#lib/components/Table.svelte';
+  import { type Sample, axisTop, runsOf, spansDays, spansSeconds, timeTicks } from '#lib/components/axes.ts';
+  import { clockTime, dayName, offsetMinutes, toTimeInput } from '#lib/text/time.ts';
+  import { amount } from '#lib/text/units.ts';
 
   interface Props {
     label: string;

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import Copy from '$lib/components/Copy.svelte';
+  import Copy from '#lib/components/Copy.svelte';
 
   let { label, text }: { label: string; text: string } = $props();
 </script>

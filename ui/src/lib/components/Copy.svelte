@@ -1,5 +1,5 @@
 <script lang="ts">
-  import Icon from '$lib/components/Icon.svelte';
+  import Icon from '#lib/components/Icon.svelte';
 
   let { text, label, icon = false }: { text: string; label: string; icon?: boolean } = $props();
   let result = $state<'copied' | 'manual'>();

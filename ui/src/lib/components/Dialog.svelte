@@ -1,7 +1,7 @@
 <!-- @component A modal dialog. Without `onclose`, only its own buttons close it. -->
 <script lang="ts">
   import type { Snippet } from 'svelte';
-  import { withMarks } from '$lib/text/names';
+  import { withMarks } from '#lib/text/names.ts';
 
   let { title, onclose, children }: { title: string; onclose?: () => void; children: Snippet } = $props();
   const id = $props.id();

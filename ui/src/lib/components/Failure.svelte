@@ -1,11 +1,11 @@
 <script lang="ts">
-  import { to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { Problem } from '$lib/api/problem';
-  import { session } from '$lib/api/session.svelte';
-  import Id from '$lib/components/Id.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import { asSentence } from '$lib/text/names';
+  import { to } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { Problem } from '#lib/api/problem.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Id from '#lib/components/Id.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import { asSentence } from '#lib/text/names.ts';
 
   let { problem, retry }: { problem: Problem; retry?: () => void } = $props();
   const cluster = $derived(

@@ -1,7 +1,7 @@
 <!-- @component A single number, with a usage bar if it has a limit. -->
 <script lang="ts">
-  import State from '$lib/components/State.svelte';
-  import { amount } from '$lib/text/units';
+  import State from '#lib/components/State.svelte';
+  import { amount } from '#lib/text/units.ts';
 
   let {
     label,

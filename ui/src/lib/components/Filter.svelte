@@ -1,10 +1,10 @@
 <!-- @component A field bound to a URL query parameter. Times are stored as Unix milliseconds. -->
 <script lang="ts">
   import { onMount } from 'svelte';
-  import { param, setParams } from '$lib/address';
-  import Field from '$lib/forms/Field.svelte';
-  import { type Choice, timeError } from '$lib/forms/fields';
-  import { fromTimeInput, toTimeInput } from '$lib/text/time';
+  import { param, setParams } from '#lib/address.ts';
+  import Field from '#lib/forms/Field.svelte';
+  import { type Choice, timeError } from '#lib/forms/fields.ts';
+  import { fromTimeInput, toTimeInput } from '#lib/text/time.ts';
 
   const TYPING_PAUSE_MS = 200;
   interface Props {

@@ -1,6 +1,6 @@
 <script lang="ts">
   import type { Snippet } from 'svelte';
-  import Name from '$lib/components/Name.svelte';
+  import Name from '#lib/components/Name.svelte';
 
   let { title, about, children }: { title: string; about?: string; children?: Snippet } = $props();
 </script>

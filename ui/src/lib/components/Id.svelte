@@ -1,6 +1,6 @@
 <script lang="ts">
-  import Copy from '$lib/components/Copy.svelte';
-  import { shortId } from '$lib/text/names';
+  import Copy from '#lib/components/Copy.svelte';
+  import { shortId } from '#lib/text/names.ts';
 
   let { value }: { value: string } = $props();
 </script>

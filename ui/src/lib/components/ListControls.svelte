@@ -1,10 +1,10 @@
 <!-- @component The search field, filter and total above a table. -->
 <script lang="ts">
   import type { Snippet } from 'svelte';
-  import type { Listing } from '$lib/api/listing';
-  import Filter from '$lib/components/Filter.svelte';
-  import type { Choice } from '$lib/forms/fields';
-  import { counted, matches } from '$lib/text/units';
+  import type { Listing } from '#lib/api/listing.ts';
+  import Filter from '#lib/components/Filter.svelte';
+  import type { Choice } from '#lib/forms/fields.ts';
+  import { counted, matches } from '#lib/text/units.ts';
 
   interface Props {
     listing: Listing;

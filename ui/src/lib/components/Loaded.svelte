@@ -1,9 +1,9 @@
 <!-- @component Shows a resource, or its loading or error state. -->
 <script lang="ts" generics="T">
   import type { Snippet } from 'svelte';
-  import { Resource } from '$lib/api/cache';
-  import Failure from '$lib/components/Failure.svelte';
-  import Skeleton from '$lib/components/Skeleton.svelte';
+  import { Resource } from '#lib/api/cache.ts';
+  import Failure from '#lib/components/Failure.svelte';
+  import Skeleton from '#lib/components/Skeleton.svelte';
 
   let { source, children, gone }: { source: Resource<T>; children: Snippet<[T]>; gone?: Snippet } = $props();
 </script>

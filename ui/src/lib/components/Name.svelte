@@ -1,6 +1,6 @@
 <!-- @component Untrusted text. It can't hide characters or change the direction of surrounding text. -->
 <script lang="ts">
-  import { withMarks } from '$lib/text/names';
+  import { withMarks } from '#lib/text/names.ts';
 
   let { text }: { text: string } = $props();
 </script>

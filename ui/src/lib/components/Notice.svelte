@@ -1,7 +1,7 @@
 <script lang="ts">
   import type { Snippet } from 'svelte';
-  import State from '$lib/components/State.svelte';
-  import type { Tone } from '$lib/components/tone';
+  import State from '#lib/components/State.svelte';
+  import type { Tone } from '#lib/components/tone.ts';
 
   let {
     tone,

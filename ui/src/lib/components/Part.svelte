@@ -1,8 +1,8 @@
 <!-- @component A titled page section, with its actions next to the title. -->
 <script lang="ts">
   import type { Snippet } from 'svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import type { Act } from '$lib/forms/acts.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import type { Act } from '#lib/forms/acts.svelte.ts';
 
   let {
     title,

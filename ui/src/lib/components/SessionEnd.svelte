@@ -1,9 +1,9 @@
 <!-- @component Warns that the session is about to expire. Forms show it too, as dialogs cover the page. -->
 <script lang="ts">
-  import { connection } from '$lib/api/connection.svelte';
-  import { session } from '$lib/api/session.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import { clockTime } from '$lib/text/time';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Notice from '#lib/components/Notice.svelte';
+  import { clockTime } from '#lib/text/time.ts';
 
   const WARNING_MS = 120_000;
   const idleUntil = $derived(session.current?.idle_until ?? Infinity);

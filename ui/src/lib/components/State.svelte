@@ -1,6 +1,6 @@
 <!-- @component A status as shape, text and color. Healthy text stays gray, so that problems stand out. -->
 <script lang="ts">
-  import type { Tone } from '$lib/components/tone';
+  import type { Tone } from '#lib/components/tone.ts';
 
   let { tone, text = '' }: { tone: Tone; text?: string } = $props();
 </script>

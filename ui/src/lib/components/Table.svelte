@@ -1,18 +1,18 @@
 <!-- @component A live table with all its states. Row order is frozen on hover, focus or text selection. -->
 <script lang="ts" generics="Row">
   import type { Snippet } from 'svelte';
-  import { param, setParams } from '$lib/address';
-  import type { Resource } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
-  import type { Listing } from '$lib/api/listing';
-  import Code from '$lib/components/Code.svelte';
-  import Empty from '$lib/components/Empty.svelte';
-  import Failure from '$lib/components/Failure.svelte';
-  import Icon from '$lib/components/Icon.svelte';
-  import ListControls from '$lib/components/ListControls.svelte';
-  import RowGroup from '$lib/components/RowGroup.svelte';
-  import Skeleton from '$lib/components/Skeleton.svelte';
-  import { holdOrder } from '$lib/components/order';
+  import { param, setParams } from '#lib/address.ts';
+  import type { Resource } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import type { Listing } from '#lib/api/listing.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Empty from '#lib/components/Empty.svelte';
+  import Failure from '#lib/components/Failure.svelte';
+  import Icon from '#lib/components/Icon.svelte';
+  import ListControls from '#lib/components/ListControls.svelte';
+  import RowGroup from '#lib/components/RowGroup.svelte';
+  import Skeleton from '#lib/components/Skeleton.svelte';
+  import { holdOrder } from '#lib/components/order.ts';
 
   const GROUP_ROWS = 50;
   const ROW_PX = 33;

@@ -1,8 +1,8 @@
 <!-- @component Links to the parts of a page. Parts that the person may not read are left out. -->
 <script lang="ts">
   import { page } from '$app/state';
-  import { session } from '$lib/api/session.svelte';
-  import type { Tab } from '$lib/shell/tabs';
+  import { session } from '#lib/api/session.svelte.ts';
+  import type { Tab } from '#lib/shell/tabs.ts';
 
   let {
     label,
@@ -28,7 +28,7 @@
   );
 </script>
 
-<nav class={{ minor }} aria-label={label} data-sveltekit-noscroll data-sveltekit-keepfocus>
+<nav class={{ minor }} aria-label={label} data-sveltekit-reset="false">
   {#each shown as [text, href] (href)}
     <a {href} aria-current={href === active ? 'page' : undefined}>
       {text}

@@ -1,7 +1,7 @@
 <!-- @component A time with its age. Copying it alone gives ISO 8601 in UTC. -->
 <script lang="ts">
-  import { connection } from '$lib/api/connection.svelte';
-  import { clockTime, isoTime, relativeTime, toTimeInput, zoneName } from '$lib/text/time';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { clockTime, isoTime, relativeTime, toTimeInput, zoneName } from '#lib/text/time.ts';
 
   let {
     at,

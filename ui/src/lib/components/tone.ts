@@ -1,4 +1,4 @@
-import { connection } from '$lib/api/connection.svelte';
+import { connection } from '#lib/api/connection.svelte.ts';
 
 /** The severity of a status. Each tone has a shape as well as a color. */
 export type Tone = 'well' | 'off' | 'warn' | 'bad';

@@ -1,9 +1,9 @@
 <!-- @component Up to a week of a device's contacts and link quality, by the hour. -->
 <script lang="ts">
-  import { connection } from '$lib/api/connection.svelte';
-  import type { Schemas } from '$lib/api/routes';
-  import Chart from '$lib/components/Chart.svelte';
-  import { type Sample, axisStart } from '$lib/components/axes';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import type { Schemas } from '#lib/api/routes.ts';
+  import Chart from '#lib/components/Chart.svelte';
+  import { type Sample, axisStart } from '#lib/components/axes.ts';
 
   const HOUR_MS = 3_600_000;
   const HOURS = 7 * 24;

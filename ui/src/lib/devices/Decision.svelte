@@ -1,16 +1,16 @@
 <!-- @component Approves or denies one waiting device. After an approval, the next one opens. -->
 <script lang="ts">
   import { page } from '$app/state';
-  import { setParams } from '$lib/address';
-  import Code from '$lib/components/Code.svelte';
-  import State from '$lib/components/State.svelte';
-  import { type Applicant, applicantKey, approveDevice, denyDevices } from '$lib/devices/inbox';
-  import { RIGHTS_FIELDS } from '$lib/devices/rights';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import Field from '$lib/forms/Field.svelte';
-  import Fields from '$lib/forms/Fields.svelte';
-  import { Entered, type Values } from '$lib/forms/fields';
-  import { compareKey, withMarks } from '$lib/text/names';
+  import { setParams } from '#lib/address.ts';
+  import Code from '#lib/components/Code.svelte';
+  import State from '#lib/components/State.svelte';
+  import { type Applicant, applicantKey, approveDevice, denyDevices } from '#lib/devices/inbox.ts';
+  import { RIGHTS_FIELDS } from '#lib/devices/rights.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import Field from '#lib/forms/Field.svelte';
+  import Fields from '#lib/forms/Fields.svelte';
+  import { Entered, type Values } from '#lib/forms/fields.ts';
+  import { compareKey, withMarks } from '#lib/text/names.ts';
 
   let { applicant, following }: { applicant: Applicant; following?: Applicant } = $props();
   let shown = $state('');

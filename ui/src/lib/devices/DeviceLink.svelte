@@ -1,9 +1,9 @@
 <!-- @component A link to the device that a document describes. It renders nothing if there is none. -->
 <script lang="ts">
   import { untrack } from 'svelte';
-  import { readOnce } from '$lib/api/client';
-  import Name from '$lib/components/Name.svelte';
-  import { type Device, deviceName, devicePage } from '$lib/devices/presence';
+  import { readOnce } from '#lib/api/client.ts';
+  import Name from '#lib/components/Name.svelte';
+  import { type Device, deviceName, devicePage } from '#lib/devices/presence.ts';
 
   /** Maximum number of devices whose documents' keys contain this one. The exact match sorts near the top. */
   const CANDIDATES_MAX = 100;

@@ -1,15 +1,15 @@
 <!-- @component A formation's devices, each with its state and its path to the gateway. -->
 <script lang="ts">
-  import { param, pickParams } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { listQuery } from '$lib/api/listing';
-  import { type InFormation, urlOf } from '$lib/api/routes';
-  import { session } from '$lib/api/session.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
+  import { param, pickParams } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { listQuery } from '#lib/api/listing.ts';
+  import { type InFormation, urlOf } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
   import {
     type Device,
     STATES,
@@ -21,11 +21,11 @@
     presenceState,
     readVia,
     unmute,
-  } from '$lib/devices/presence';
-  import { coordinates, latestValues, readWithUnits, unitOnMap } from '$lib/devices/units';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { inWords } from '$lib/text/names';
-  import { TIME_UNITS, amount, exactQuantity } from '$lib/text/units';
+  } from '#lib/devices/presence.ts';
+  import { coordinates, latestValues, readWithUnits, unitOnMap } from '#lib/devices/units.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { inWords } from '#lib/text/names.ts';
+  import { TIME_UNITS, amount, exactQuantity } from '#lib/text/units.ts';
 
   /** Maximum number of a unit's values in its row. */
   const ROW_VALUES_MAX = 2;

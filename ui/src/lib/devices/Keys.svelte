@@ -1,13 +1,13 @@
 <!-- @component The keys that a device has had, newest first. -->
 <script lang="ts">
-  import type { InFormation } from '$lib/api/routes';
-  import Id from '$lib/components/Id.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { type Device, unlinkKey } from '$lib/devices/presence';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { amount } from '$lib/text/units';
+  import type { InFormation } from '#lib/api/routes.ts';
+  import Id from '#lib/components/Id.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { type Device, unlinkKey } from '#lib/devices/presence.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { amount } from '#lib/text/units.ts';
 
   let { formation, device }: { formation: InFormation; device: Device } = $props();
 </script>

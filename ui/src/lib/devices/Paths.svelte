@@ -1,18 +1,18 @@
 <!-- @component Draws which devices reach the gateway directly and which through others. Large groups are collapsed. -->
 <script lang="ts">
   import { SvelteSet } from 'svelte/reactivity';
-  import { read } from '$lib/api/cache';
-  import type { InFormation } from '$lib/api/routes';
-  import Empty from '$lib/components/Empty.svelte';
-  import Icon from '$lib/components/Icon.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import { hasConnection, pathsOf } from '$lib/devices/paths';
-  import { type Device, deviceName, devicePage, presenceState } from '$lib/devices/presence';
-  import { shortId } from '$lib/text/names';
-  import { amount, counted } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import type { InFormation } from '#lib/api/routes.ts';
+  import Empty from '#lib/components/Empty.svelte';
+  import Icon from '#lib/components/Icon.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import { hasConnection, pathsOf } from '#lib/devices/paths.ts';
+  import { type Device, deviceName, devicePage, presenceState } from '#lib/devices/presence.ts';
+  import { shortId } from '#lib/text/names.ts';
+  import { amount, counted } from '#lib/text/units.ts';
 
   /** Maximum number of devices per group, and of relays, before the user expands them. */
   const DEVICES_MAX = 12;

@@ -1,26 +1,26 @@
 <!-- @component Follows one new device until a sink has delivered its first document. -->
 <script lang="ts">
   import type { Snippet } from 'svelte';
-  import { to } from '$lib/address';
-  import { invalidateWhere, read } from '$lib/api/cache';
-  import { readOnce } from '$lib/api/client';
-  import { flow } from '$lib/api/flow.svelte';
-  import type { Schemas } from '$lib/api/routes';
-  import { session } from '$lib/api/session.svelte';
-  import Icon from '$lib/components/Icon.svelte';
-  import Id from '$lib/components/Id.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import State from '$lib/components/State.svelte';
-  import { certificatePage } from '$lib/devices/certificates';
-  import { type Setup, certify } from '$lib/devices/connect';
-  import { JournalTail } from '$lib/documents/journal.svelte';
-  import { formationPage } from '$lib/formations/acts';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { type Act, inPlace } from '$lib/forms/acts.svelte';
-  import { createFirstSink } from '$lib/sinks/acts';
-  import { type Sink, isTroubled, passesFilter, sinkName, sinkState } from '$lib/sinks/states';
-  import { asSentence } from '$lib/text/names';
+  import { to } from '#lib/address.ts';
+  import { invalidateWhere, read } from '#lib/api/cache.ts';
+  import { readOnce } from '#lib/api/client.ts';
+  import { flow } from '#lib/api/flow.svelte.ts';
+  import type { Schemas } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Icon from '#lib/components/Icon.svelte';
+  import Id from '#lib/components/Id.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import State from '#lib/components/State.svelte';
+  import { certificatePage } from '#lib/devices/certificates.ts';
+  import { type Setup, certify } from '#lib/devices/connect.ts';
+  import { JournalTail } from '#lib/documents/journal.svelte.ts';
+  import { formationPage } from '#lib/formations/acts.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { type Act, inPlace } from '#lib/forms/acts.svelte.ts';
+  import { createFirstSink } from '#lib/sinks/acts.ts';
+  import { type Sink, isTroubled, passesFilter, sinkName, sinkState } from '#lib/sinks/states.ts';
+  import { asSentence } from '#lib/text/names.ts';
 
   type JournalEvent = Schemas['EventView'];
   /** The watch stream doesn't report rejections, and the usual polling is too slow for someone who waits. */

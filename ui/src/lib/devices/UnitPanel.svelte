@@ -1,11 +1,11 @@
 <!-- @component What a device's documents report about it, with links to the map and exports of its track. -->
 <script lang="ts">
-  import type { InFormation } from '$lib/api/routes';
-  import Name from '$lib/components/Name.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { type DeviceUnit, coordinates, latestValues, unitOnMap } from '$lib/devices/units';
-  import VersionExports from '$lib/documents/VersionExports.svelte';
-  import { documentPage } from '$lib/documents/address';
+  import type { InFormation } from '#lib/api/routes.ts';
+  import Name from '#lib/components/Name.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { type DeviceUnit, coordinates, latestValues, unitOnMap } from '#lib/devices/units.ts';
+  import VersionExports from '#lib/documents/VersionExports.svelte';
+  import { documentPage } from '#lib/documents/address.ts';
 
   let { formation, unit }: { formation: InFormation; unit: DeviceUnit } = $props();
   const values = $derived(latestValues(unit));

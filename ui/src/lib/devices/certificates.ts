@@ -1,14 +1,14 @@
-import { send } from '$lib/api/client';
-import type { InFormation, Schemas } from '$lib/api/routes';
-import type { Tone } from '$lib/components/tone';
-import { affectedDevices, whoIsDisconnected } from '$lib/devices/disconnections';
-import { RIGHTS_FIELDS, rightsOf } from '$lib/devices/rights';
-import { formationPage } from '$lib/formations/acts';
-import type { Act } from '$lib/forms/acts.svelte';
-import { REASON } from '$lib/forms/fields';
-import { asSentence, nameWarnings, withMarks } from '$lib/text/names';
-import { commandLine } from '$lib/text/shell';
-import { counted } from '$lib/text/units';
+import { send } from '#lib/api/client.ts';
+import type { InFormation, Schemas } from '#lib/api/routes.ts';
+import type { Tone } from '#lib/components/tone.ts';
+import { affectedDevices, whoIsDisconnected } from '#lib/devices/disconnections.ts';
+import { RIGHTS_FIELDS, rightsOf } from '#lib/devices/rights.ts';
+import { formationPage } from '#lib/formations/acts.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { REASON } from '#lib/forms/fields.ts';
+import { asSentence, nameWarnings, withMarks } from '#lib/text/names.ts';
+import { commandLine } from '#lib/text/shell.ts';
+import { counted } from '#lib/text/units.ts';
 
 type Certificate = Schemas['CertificateView'];
 

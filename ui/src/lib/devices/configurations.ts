@@ -1,7 +1,7 @@
 // The command or configuration with which each kind of device connects to the gateway.
 
-import type { Schemas } from '$lib/api/routes';
-import { commandLine, shellWord } from '$lib/text/shell';
+import type { Schemas } from '#lib/api/routes.ts';
+import { commandLine, shellWord } from '#lib/text/shell.ts';
 
 type Credentials = Pick<Schemas['CredentialsView'], 'device_app_id' | 'shared_key' | 'gateway_id'>;
 

@@ -1,16 +1,16 @@
 // Prepares a formation for one new device, and returns what the device needs to connect.
 
-import { readOnce, send } from '$lib/api/client';
-import { connection } from '$lib/api/connection.svelte';
-import { flow } from '$lib/api/flow.svelte';
-import { Problem } from '$lib/api/problem';
-import type { InFormation, Schemas } from '$lib/api/routes';
-import { session } from '$lib/api/session.svelte';
-import { addressFault, demoCommand, peatNodeCommand, peersToml } from '$lib/devices/configurations';
-import { issueToken } from '$lib/devices/tokens';
-import type { Act, Outcome } from '$lib/forms/acts.svelte';
-import type { Entered, FieldSpec } from '$lib/forms/fields';
-import { DAY_MS } from '$lib/text/units';
+import { readOnce, send } from '#lib/api/client.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { flow } from '#lib/api/flow.svelte.ts';
+import { Problem } from '#lib/api/problem.ts';
+import type { InFormation, Schemas } from '#lib/api/routes.ts';
+import { session } from '#lib/api/session.svelte.ts';
+import { addressFault, demoCommand, peatNodeCommand, peersToml } from '#lib/devices/configurations.ts';
+import { issueToken } from '#lib/devices/tokens.ts';
+import type { Act, Outcome } from '#lib/forms/acts.svelte.ts';
+import type { Entered, FieldSpec } from '#lib/forms/fields.ts';
+import { DAY_MS } from '#lib/text/units.ts';
 
 export const KINDS = {
   demo: {

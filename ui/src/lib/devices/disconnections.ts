@@ -1,10 +1,10 @@
 // Names the devices that an action would disconnect, before it runs.
 
-import { readOnce } from '$lib/api/client';
-import type { InFormation, QueryOf, Schemas } from '$lib/api/routes';
-import type { Act, Outcome } from '$lib/forms/acts.svelte';
-import { withMarks } from '$lib/text/names';
-import { counted } from '$lib/text/units';
+import { readOnce } from '#lib/api/client.ts';
+import type { InFormation, QueryOf, Schemas } from '#lib/api/routes.ts';
+import type { Act, Outcome } from '#lib/forms/acts.svelte.ts';
+import { withMarks } from '#lib/text/names.ts';
+import { counted } from '#lib/text/units.ts';
 
 const ROUTE = '/orgs/{org_id}/formations/{app_id}/affected-devices';
 /** Maximum number of devices that a dialog names. */

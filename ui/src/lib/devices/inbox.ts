@@ -1,13 +1,13 @@
-import { read } from '$lib/api/cache';
-import { send } from '$lib/api/client';
-import type { BodyOf, RowOf } from '$lib/api/routes';
-import { session } from '$lib/api/session.svelte';
-import { RIGHTS_FIELDS, rightsOf, rightsOptions } from '$lib/devices/rights';
-import { formationName } from '$lib/formations/acts';
-import type { Act } from '$lib/forms/acts.svelte';
-import { Entered, REASON } from '$lib/forms/fields';
-import { nameWarnings, readsAs, withMarks } from '$lib/text/names';
-import { commandLine } from '$lib/text/shell';
+import { read } from '#lib/api/cache.ts';
+import { send } from '#lib/api/client.ts';
+import type { BodyOf, RowOf } from '#lib/api/routes.ts';
+import { session } from '#lib/api/session.svelte.ts';
+import { RIGHTS_FIELDS, rightsOf, rightsOptions } from '#lib/devices/rights.ts';
+import { formationName } from '#lib/formations/acts.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { Entered, REASON } from '#lib/forms/fields.ts';
+import { nameWarnings, readsAs, withMarks } from '#lib/text/names.ts';
+import { commandLine } from '#lib/text/shell.ts';
 
 export type Applicant = RowOf<'/enrollments'>;
 type Decision = BodyOf<'/enrollments/decisions'>['decisions'][number]['decision'];

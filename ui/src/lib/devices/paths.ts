@@ -1,7 +1,7 @@
 // Groups devices by the path on which they reach the gateway.
 
-import type { Schemas } from '$lib/api/routes';
-import { compareNames } from '$lib/text/names';
+import type { Schemas } from '#lib/api/routes.ts';
+import { compareNames } from '#lib/text/names.ts';
 
 type Device = Schemas['DevicePresenceView'];
 

@@ -1,16 +1,16 @@
 // Whether devices are in contact: how their states are described, and the actions that set what is expected of them.
 
-import { read } from '$lib/api/cache';
-import { send } from '$lib/api/client';
-import { connection } from '$lib/api/connection.svelte';
-import type { InFormation, Schemas } from '$lib/api/routes';
-import { type Tone, orUnknown } from '$lib/components/tone';
-import { formationPage } from '$lib/formations/acts';
-import type { Act } from '$lib/forms/acts.svelte';
-import { inWords, shortId, withMarks } from '$lib/text/names';
-import { spellOut } from '$lib/text/durations';
-import { commandLine, periodOption } from '$lib/text/shell';
-import { TIME_UNITS, amount, counted, exactQuantity, sumOf } from '$lib/text/units';
+import { read } from '#lib/api/cache.ts';
+import { send } from '#lib/api/client.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import type { InFormation, Schemas } from '#lib/api/routes.ts';
+import { type Tone, orUnknown } from '#lib/components/tone.ts';
+import { formationPage } from '#lib/formations/acts.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { inWords, shortId, withMarks } from '#lib/text/names.ts';
+import { spellOut } from '#lib/text/durations.ts';
+import { commandLine, periodOption } from '#lib/text/shell.ts';
+import { TIME_UNITS, amount, counted, exactQuantity, sumOf } from '#lib/text/units.ts';
 
 export type Device = Schemas['DevicePresenceView'];
 type Identity = Pick<Device, 'endpoint_id' | 'node_id'>;

@@ -1,9 +1,9 @@
 // Certificate permissions. Tokens, approvals, admission rules and certificates share these form fields.
 
-import type { Schemas } from '$lib/api/routes';
-import { Entered, type FieldSpec, type Values, toValues } from '$lib/forms/fields';
-import { periodOption } from '$lib/text/shell';
-import { sumOf } from '$lib/text/units';
+import type { Schemas } from '#lib/api/routes.ts';
+import { Entered, type FieldSpec, type Values, toValues } from '#lib/forms/fields.ts';
+import { periodOption } from '#lib/text/shell.ts';
+import { sumOf } from '#lib/text/units.ts';
 
 /** Each permission's bit, UI label and CLI name. */
 const PERMITS = [

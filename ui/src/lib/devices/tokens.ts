@@ -1,12 +1,12 @@
-import { send } from '$lib/api/client';
-import { connection } from '$lib/api/connection.svelte';
-import { Problem } from '$lib/api/problem';
-import type { InFormation, Schemas } from '$lib/api/routes';
-import { obtainSecret } from '$lib/api/secrets';
-import type { Tone } from '$lib/components/tone';
-import { RIGHTS_FIELDS, rightsOf } from '$lib/devices/rights';
-import type { Act } from '$lib/forms/acts.svelte';
-import { commandLine } from '$lib/text/shell';
+import { send } from '#lib/api/client.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { Problem } from '#lib/api/problem.ts';
+import type { InFormation, Schemas } from '#lib/api/routes.ts';
+import { obtainSecret } from '#lib/api/secrets.ts';
+import type { Tone } from '#lib/components/tone.ts';
+import { RIGHTS_FIELDS, rightsOf } from '#lib/devices/rights.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { commandLine } from '#lib/text/shell.ts';
 
 type Token = Schemas['TokenView'];
 

@@ -1,10 +1,10 @@
 // A device's unit is what its heartbeat and its position document report: callsign, position and latest values.
 
-import type { Resource } from '$lib/api/cache';
-import { type InFormation, type Schemas, urlOf } from '$lib/api/routes';
-import { session } from '$lib/api/session.svelte';
-import { cellText } from '$lib/documents/columns';
-import { formationPage } from '$lib/formations/acts';
+import type { Resource } from '#lib/api/cache.ts';
+import { type InFormation, type Schemas, urlOf } from '#lib/api/routes.ts';
+import { session } from '#lib/api/session.svelte.ts';
+import { cellText } from '#lib/documents/columns.ts';
+import { formationPage } from '#lib/formations/acts.ts';
 
 export type DeviceUnit = Schemas['DeviceUnit'];
 

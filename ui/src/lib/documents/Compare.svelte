@@ -1,14 +1,14 @@
 <!-- @component Compares the versions after two changes, and each conflicting version with the current one. -->
 <script lang="ts">
-  import { param } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import type { InFormation, Schemas } from '$lib/api/routes';
-  import Failure from '$lib/components/Failure.svelte';
-  import Filter from '$lib/components/Filter.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Skeleton from '$lib/components/Skeleton.svelte';
-  import Difference from '$lib/documents/Difference.svelte';
-  import { amount } from '$lib/text/units';
+  import { param } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import type { InFormation, Schemas } from '#lib/api/routes.ts';
+  import Failure from '#lib/components/Failure.svelte';
+  import Filter from '#lib/components/Filter.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Skeleton from '#lib/components/Skeleton.svelte';
+  import Difference from '#lib/documents/Difference.svelte';
+  import { amount } from '#lib/text/units.ts';
 
   let { path, document }: { path: InFormation & { document_id: string }; document: Schemas['DocumentView'] } =
     $props();

@@ -1,9 +1,9 @@
 <script lang="ts">
-  import type { Schemas } from '$lib/api/routes';
-  import Name from '$lib/components/Name.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Origin from '$lib/documents/Origin.svelte';
+  import type { Schemas } from '#lib/api/routes.ts';
+  import Name from '#lib/components/Name.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Origin from '#lib/documents/Origin.svelte';
 
   let { document }: { document: Schemas['DocumentView'] } = $props();
 </script>

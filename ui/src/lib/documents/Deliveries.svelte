@@ -1,15 +1,15 @@
 <!-- @component Whether each sink has a document's latest change and, if not, why. -->
 <script lang="ts">
-  import { to } from '$lib/address';
-  import { invalidateWhere, read } from '$lib/api/cache';
-  import type { InFormation } from '$lib/api/routes';
-  import Name from '$lib/components/Name.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import type { Tone } from '$lib/components/tone';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { backfillDocument } from '$lib/sinks/coverage';
-  import { sinkName } from '$lib/sinks/states';
+  import { to } from '#lib/address.ts';
+  import { invalidateWhere, read } from '#lib/api/cache.ts';
+  import type { InFormation } from '#lib/api/routes.ts';
+  import Name from '#lib/components/Name.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import type { Tone } from '#lib/components/tone.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { backfillDocument } from '#lib/sinks/coverage.ts';
+  import { sinkName } from '#lib/sinks/states.ts';
 
   const TONES: Partial<Record<string, Tone>> = {
     delivered: 'well',

@@ -1,9 +1,9 @@
 <!-- @component Two versions of a document side by side, one row per field. -->
 <script lang="ts">
-  import { param } from '$lib/address';
-  import Name from '$lib/components/Name.svelte';
-  import { pairFields } from '$lib/documents/pairs';
-  import { amount, counted } from '$lib/text/units';
+  import { param } from '#lib/address.ts';
+  import Name from '#lib/components/Name.svelte';
+  import { pairFields } from '#lib/documents/pairs.ts';
+  import { amount, counted } from '#lib/text/units.ts';
 
   const ROWS_MAX = 2000;
 

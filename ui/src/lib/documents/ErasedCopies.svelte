@@ -1,11 +1,11 @@
 <!-- @component What a document's erasure does to the copies that each sink has delivered. -->
 <script lang="ts">
-  import { invalidateWhere } from '$lib/api/cache';
-  import type { Schemas } from '$lib/api/routes';
-  import Name from '$lib/components/Name.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import type { Tone } from '$lib/components/tone';
+  import { invalidateWhere } from '#lib/api/cache.ts';
+  import type { Schemas } from '#lib/api/routes.ts';
+  import Name from '#lib/components/Name.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import type { Tone } from '#lib/components/tone.ts';
 
   const POLL_INTERVAL_MS = 2000;
   const STATES: Partial<Record<string, { tone: Tone; text: string }>> = {

@@ -1,7 +1,7 @@
 <!-- @component Explains why an earlier version may be missing, and how to keep future ones. -->
 <script lang="ts">
-  import type { InFormation } from '$lib/api/routes';
-  import { formationPage } from '$lib/formations/acts';
+  import type { InFormation } from '#lib/api/routes.ts';
+  import { formationPage } from '#lib/formations/acts.ts';
 
   let { formation }: { formation: InFormation } = $props();
 </script>

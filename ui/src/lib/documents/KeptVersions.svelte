@@ -1,23 +1,23 @@
 <!-- @component The versions of a document that the gateway has stored, and its content as of a time. -->
 <script lang="ts">
   import { page } from '$app/state';
-  import { numberParam } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { urlOf } from '$lib/api/routes';
-  import Code from '$lib/components/Code.svelte';
-  import Filter from '$lib/components/Filter.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import KeepVersionsHint from '$lib/documents/KeepVersionsHint.svelte';
-  import VersionExports from '$lib/documents/VersionExports.svelte';
-  import type { DocumentRef } from '$lib/documents/acts';
-  import { cellText } from '$lib/documents/columns';
-  import { prettyJson } from '$lib/text/json';
-  import { shortId } from '$lib/text/names';
-  import { clockTime, zoneName } from '$lib/text/time';
+  import { numberParam } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { urlOf } from '#lib/api/routes.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Filter from '#lib/components/Filter.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import KeepVersionsHint from '#lib/documents/KeepVersionsHint.svelte';
+  import VersionExports from '#lib/documents/VersionExports.svelte';
+  import type { DocumentRef } from '#lib/documents/acts.ts';
+  import { cellText } from '#lib/documents/columns.ts';
+  import { prettyJson } from '#lib/text/json.ts';
+  import { shortId } from '#lib/text/names.ts';
+  import { clockTime, zoneName } from '#lib/text/time.ts';
 
   let { document }: { document: DocumentRef } = $props();
   const at = $derived(numberParam('at'));

@@ -1,8 +1,8 @@
 <!-- @component Which device sent a change to the gateway, and when. -->
 <script lang="ts">
-  import Name from '$lib/components/Name.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { shortId } from '$lib/text/names';
+  import Name from '#lib/components/Name.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { shortId } from '#lib/text/names.ts';
 
   let {
     origin,

@@ -1,11 +1,11 @@
 <!-- @component The conditions of a query. They apply when submitted, because each run is a scan and is audited. -->
 <script lang="ts">
-  import { numberParam, pickParams, setParams } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import type { InFormation } from '$lib/api/routes';
-  import Field from '$lib/forms/Field.svelte';
-  import { type FieldSpec, type Values, timeError } from '$lib/forms/fields';
-  import { fromTimeInput, toTimeInput, zoneName } from '$lib/text/time';
+  import { numberParam, pickParams, setParams } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import type { InFormation } from '#lib/api/routes.ts';
+  import Field from '#lib/forms/Field.svelte';
+  import { type FieldSpec, type Values, timeError } from '#lib/forms/fields.ts';
+  import { fromTimeInput, toTimeInput, zoneName } from '#lib/text/time.ts';
 
   let { formation, columns, onrepeat }: { formation: InFormation; columns: string[]; onrepeat: () => void } =
     $props();

@@ -1,11 +1,11 @@
 <!-- @component Shows a query's warnings, and warns if its pages may lack a match. -->
 <script lang="ts">
-  import type { InFormation, Schemas } from '$lib/api/routes';
-  import Notice from '$lib/components/Notice.svelte';
-  import KeepVersionsHint from '$lib/documents/KeepVersionsHint.svelte';
-  import { queryWarnings } from '$lib/documents/warnings';
-  import { asSentence, withMarks } from '$lib/text/names';
-  import { counted, sumOf } from '$lib/text/units';
+  import type { InFormation, Schemas } from '#lib/api/routes.ts';
+  import Notice from '#lib/components/Notice.svelte';
+  import KeepVersionsHint from '#lib/documents/KeepVersionsHint.svelte';
+  import { queryWarnings } from '#lib/documents/warnings.ts';
+  import { asSentence, withMarks } from '#lib/text/names.ts';
+  import { counted, sumOf } from '#lib/text/units.ts';
 
   interface Props {
     formation: InFormation;

@@ -1,8 +1,8 @@
 <script lang="ts">
-  import { setParams } from '$lib/address';
-  import State from '$lib/components/State.svelte';
-  import { clockTime } from '$lib/text/time';
-  import { amount } from '$lib/text/units';
+  import { setParams } from '#lib/address.ts';
+  import State from '#lib/components/State.svelte';
+  import { clockTime } from '#lib/text/time.ts';
+  import { amount } from '#lib/text/units.ts';
 
   let { first, changes, asOf, at }: { first: number; changes: number; asOf?: number; at?: number | null } =
     $props();

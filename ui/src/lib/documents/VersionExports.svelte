@@ -1,7 +1,7 @@
 <!-- @component Downloads of all known versions of a document. With positions, those are a unit's track. -->
 <script lang="ts">
-  import { urlOf } from '$lib/api/routes';
-  import type { DocumentRef } from '$lib/documents/acts';
+  import { urlOf } from '#lib/api/routes.ts';
+  import type { DocumentRef } from '#lib/documents/acts.ts';
 
   const ROUTE = '/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions/export';
 

@@ -1,12 +1,12 @@
 <!-- @component The conflicting versions of a diverged document, and the devices that hold each. -->
 <script lang="ts">
-  import type { Schemas } from '$lib/api/routes';
-  import Code from '$lib/components/Code.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import { type DocumentRef, keepVersion } from '$lib/documents/acts';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { prettyJson } from '$lib/text/json';
+  import type { Schemas } from '#lib/api/routes.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import { type DocumentRef, keepVersion } from '#lib/documents/acts.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { prettyJson } from '#lib/text/json.ts';
 
   let { document, versions }: { document: DocumentRef; versions: Schemas['DocumentVersion'][] } = $props();
 </script>

@@ -1,8 +1,8 @@
-import { send } from '$lib/api/client';
-import type { InFormation, Schemas } from '$lib/api/routes';
-import type { Act } from '$lib/forms/acts.svelte';
-import { REASON, reasonOption } from '$lib/forms/fields';
-import { commandLine } from '$lib/text/shell';
+import { send } from '#lib/api/client.ts';
+import type { InFormation, Schemas } from '#lib/api/routes.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { REASON, reasonOption } from '#lib/forms/fields.ts';
+import { commandLine } from '#lib/text/shell.ts';
 
 export type DocumentRef = InFormation & { document_id: string };
 

@@ -1,5 +1,5 @@
-import type { InFormation } from '$lib/api/routes';
-import { formationPage } from '$lib/formations/acts';
+import type { InFormation } from '#lib/api/routes.ts';
+import { formationPage } from '#lib/formations/acts.ts';
 
 export function documentPage(formation: InFormation, key: string): string {
   return `${formationPage(formation)}/documents/${encodeURIComponent(key)}`;

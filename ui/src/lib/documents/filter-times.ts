@@ -1,7 +1,7 @@
 // The API reads a time without an offset as UTC, while a page shows its times in the display time zone.
 
-import { fromTimeInput, isoTime } from '$lib/text/time';
-import { DAY_MS } from '$lib/text/units';
+import { fromTimeInput, isoTime } from '#lib/text/time.ts';
+import { DAY_MS } from '#lib/text/units.ts';
 
 /** A comparison that can be one of times, or else any quoted text, which is matched so that it isn't searched. */
 const COMPARISON_OR_TEXT =

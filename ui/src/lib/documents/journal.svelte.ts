@@ -1,8 +1,8 @@
-import { connection } from '$lib/api/connection.svelte';
-import { Problem } from '$lib/api/problem';
-import { type Schemas, urlOf } from '$lib/api/routes';
-import { type StreamMessage, followStream, whileVisible } from '$lib/api/stream';
-import { parseJson } from '$lib/text/json';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { Problem } from '#lib/api/problem.ts';
+import { type Schemas, urlOf } from '#lib/api/routes.ts';
+import { type StreamMessage, followStream, whileVisible } from '#lib/api/stream.ts';
+import { parseJson } from '#lib/text/json.ts';
 
 type JournalEvent = Schemas['EventView'];
 

@@ -1,5 +1,5 @@
-import { read } from '$lib/api/cache';
-import type { InFormation, QueryOf, Schemas } from '$lib/api/routes';
+import { read } from '#lib/api/cache.ts';
+import type { InFormation, QueryOf, Schemas } from '#lib/api/routes.ts';
 
 export type Match = Schemas['ObservedVersion'];
 export type DocumentQuery = QueryOf<'/orgs/{org_id}/formations/{app_id}/query'>;

@@ -1,4 +1,4 @@
-import type { Schemas } from '$lib/api/routes';
+import type { Schemas } from '#lib/api/routes.ts';
 
 /**
  * Returns the distinct warnings of a query's pages, except those that the `ignored` parameter caused. A node with an

@@ -1,11 +1,11 @@
 <!-- @component Whether a formation has the key with which its devices encrypt documents, and whether it fits. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { send } from '$lib/api/client';
-  import type { InFormation } from '$lib/api/routes';
-  import Part from '$lib/components/Part.svelte';
-  import type { Act } from '$lib/forms/acts.svelte';
-  import { counted } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import { send } from '#lib/api/client.ts';
+  import type { InFormation } from '#lib/api/routes.ts';
+  import Part from '#lib/components/Part.svelte';
+  import type { Act } from '#lib/forms/acts.svelte.ts';
+  import { counted } from '#lib/text/units.ts';
 
   const ROUTE = '/orgs/{org_id}/formations/{app_id}/application-key';
 

@@ -1,18 +1,18 @@
 <!-- @component Whether the gateway has everything that a formation's devices offer, and if not, what is missing and why. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import type { InFormation } from '$lib/api/routes';
-  import Id from '$lib/components/Id.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { completenessState } from '$lib/formations/completeness';
-  import { progressOf } from '$lib/formations/links';
-  import { asSentence } from '$lib/text/names';
-  import { amount } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import type { InFormation } from '#lib/api/routes.ts';
+  import Id from '#lib/components/Id.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { completenessState } from '#lib/formations/completeness.ts';
+  import { progressOf } from '#lib/formations/links.ts';
+  import { asSentence } from '#lib/text/names.ts';
+  import { amount } from '#lib/text/units.ts';
 
   /** Maximum number of devices that are described. The table of connections has all. */
   const DEVICES_MAX = 5;

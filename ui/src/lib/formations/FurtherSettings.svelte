@@ -1,13 +1,13 @@
 <!-- @component A formation's further settings. It shows whatever fields the gateway returns. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { send } from '$lib/api/client';
-  import type { InFormation } from '$lib/api/routes';
-  import Part from '$lib/components/Part.svelte';
-  import type { Act } from '$lib/forms/acts.svelte';
-  import type { Entered } from '$lib/forms/fields';
-  import { inWords } from '$lib/text/names';
-  import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import { send } from '#lib/api/client.ts';
+  import type { InFormation } from '#lib/api/routes.ts';
+  import Part from '#lib/components/Part.svelte';
+  import type { Act } from '#lib/forms/acts.svelte.ts';
+  import type { Entered } from '#lib/forms/fields.ts';
+  import { inWords } from '#lib/text/names.ts';
+  import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
   const ROUTE = '/orgs/{org_id}/formations/{app_id}/settings';
 

@@ -1,20 +1,20 @@
 <!-- @component The links to a formation's devices, with their traffic, quality and outstanding documents. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { listQuery } from '$lib/api/listing';
-  import type { InFormation } from '$lib/api/routes';
-  import Id from '$lib/components/Id.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { STATES, deviceName, devicePage, presenceReason, presenceState } from '$lib/devices/presence';
-  import { checkLinks, dismissOutstanding, qualityOf, setBudget } from '$lib/formations/links';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { inWords } from '$lib/text/names';
-  import { commandLine } from '$lib/text/shell';
-  import { amount, byteSize, counted } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import { listQuery } from '#lib/api/listing.ts';
+  import type { InFormation } from '#lib/api/routes.ts';
+  import Id from '#lib/components/Id.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { STATES, deviceName, devicePage, presenceReason, presenceState } from '#lib/devices/presence.ts';
+  import { checkLinks, dismissOutstanding, qualityOf, setBudget } from '#lib/formations/links.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { inWords } from '#lib/text/names.ts';
+  import { commandLine } from '#lib/text/shell.ts';
+  import { amount, byteSize, counted } from '#lib/text/units.ts';
 
   const NUMERIC = ['Outstanding', 'Traffic'];
 

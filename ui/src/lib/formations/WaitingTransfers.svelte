@@ -1,11 +1,11 @@
 <!-- @component Warns of peat-node's file transfers that wait for the gateway. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import type { InFormation } from '$lib/api/routes';
-  import { session } from '$lib/api/session.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import { commandLine } from '$lib/text/shell';
-  import { counted } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import type { InFormation } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Notice from '#lib/components/Notice.svelte';
+  import { commandLine } from '#lib/text/shell.ts';
+  import { counted } from '#lib/text/units.ts';
 
   let { org_id, app_id }: InFormation = $props();
   const count = $derived(

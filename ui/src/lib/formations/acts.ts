@@ -1,15 +1,15 @@
-import { to } from '$lib/address';
-import { readOnce, send } from '$lib/api/client';
-import type { InFormation, InOrganization, Schemas } from '$lib/api/routes';
-import { affectedDevices, confirmDisconnecting } from '$lib/devices/disconnections';
-import { createToken } from '$lib/devices/tokens';
-import { PRESET_SUMMARY, savePolicies } from '$lib/formations/policies';
-import type { Act } from '$lib/forms/acts.svelte';
-import { Entered, type FieldSpec, REASON, reasonOption, toValues } from '$lib/forms/fields';
-import { changedFields } from '$lib/forms/merge';
-import { ID_HINT, whatGoes } from '$lib/organizations/acts';
-import { commandLine } from '$lib/text/shell';
-import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+import { to } from '#lib/address.ts';
+import { readOnce, send } from '#lib/api/client.ts';
+import type { InFormation, InOrganization, Schemas } from '#lib/api/routes.ts';
+import { affectedDevices, confirmDisconnecting } from '#lib/devices/disconnections.ts';
+import { createToken } from '#lib/devices/tokens.ts';
+import { PRESET_SUMMARY, savePolicies } from '#lib/formations/policies.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { Entered, type FieldSpec, REASON, reasonOption, toValues } from '#lib/forms/fields.ts';
+import { changedFields } from '#lib/forms/merge.ts';
+import { ID_HINT, whatGoes } from '#lib/organizations/acts.ts';
+import { commandLine } from '#lib/text/shell.ts';
+import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
 export type Formation = Schemas['FormationView'];
 

@@ -1,9 +1,9 @@
-import { read } from '$lib/api/cache';
-import { connection } from '$lib/api/connection.svelte';
-import type { Schemas } from '$lib/api/routes';
-import { session } from '$lib/api/session.svelte';
-import type { Tone } from '$lib/components/tone';
-import { counted } from '$lib/text/units';
+import { read } from '#lib/api/cache.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import type { Schemas } from '#lib/api/routes.ts';
+import { session } from '#lib/api/session.svelte.ts';
+import type { Tone } from '#lib/components/tone.ts';
+import { counted } from '#lib/text/units.ts';
 
 /** The API's maximum page size. */
 export const FORMATIONS_MAX = 1000;

@@ -1,11 +1,11 @@
 // The links between the gateway and a formation's devices: how they are described, and what can be done about them.
 
-import { send } from '$lib/api/client';
-import type { InFormation, Schemas } from '$lib/api/routes';
-import type { Act } from '$lib/forms/acts.svelte';
-import { commandLine } from '$lib/text/shell';
-import { clockTime } from '$lib/text/time';
-import { BYTE_UNITS, amount, counted, exactQuantity } from '$lib/text/units';
+import { send } from '#lib/api/client.ts';
+import type { InFormation, Schemas } from '#lib/api/routes.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { commandLine } from '#lib/text/shell.ts';
+import { clockTime } from '#lib/text/time.ts';
+import { BYTE_UNITS, amount, counted, exactQuantity } from '#lib/text/units.ts';
 
 export type Link = Schemas['LinkView'];
 

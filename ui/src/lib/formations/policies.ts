@@ -1,15 +1,15 @@
 // A formation's collection policies: how they are described and edited. The gateway stores them as one ordered list.
 
-import { read } from '$lib/api/cache';
-import { send } from '$lib/api/client';
-import { Problem } from '$lib/api/problem';
-import type { InFormation, Schemas } from '$lib/api/routes';
-import { session } from '$lib/api/session.svelte';
-import type { Act, Outcome } from '$lib/forms/acts.svelte';
-import { type Entered, type FieldSpec, toValues } from '$lib/forms/fields';
-import { spellOut } from '$lib/text/durations';
-import { commandLine, periodOption } from '$lib/text/shell';
-import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+import { read } from '#lib/api/cache.ts';
+import { send } from '#lib/api/client.ts';
+import { Problem } from '#lib/api/problem.ts';
+import type { InFormation, Schemas } from '#lib/api/routes.ts';
+import { session } from '#lib/api/session.svelte.ts';
+import type { Act, Outcome } from '#lib/forms/acts.svelte.ts';
+import { type Entered, type FieldSpec, toValues } from '#lib/forms/fields.ts';
+import { spellOut } from '#lib/text/durations.ts';
+import { commandLine, periodOption } from '#lib/text/shell.ts';
+import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
 export type Rule = Schemas['PolicyRule'];
 type Stored = Schemas['PoliciesView'];

@@ -1,11 +1,11 @@
 // Rotating a formation's credentials, and the grace period for expired certificates.
 
-import { send } from '$lib/api/client';
-import type { InFormation, Schemas } from '$lib/api/routes';
-import type { Act } from '$lib/forms/acts.svelte';
-import { type Entered, REASON, reasonOption } from '$lib/forms/fields';
-import { commandLine, periodOption } from '$lib/text/shell';
-import { counted } from '$lib/text/units';
+import { send } from '#lib/api/client.ts';
+import type { InFormation, Schemas } from '#lib/api/routes.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { type Entered, REASON, reasonOption } from '#lib/forms/fields.ts';
+import { commandLine, periodOption } from '#lib/text/shell.ts';
+import { counted } from '#lib/text/units.ts';
 
 type Rotation = Schemas['RotationView'];
 

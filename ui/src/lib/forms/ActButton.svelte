@@ -1,7 +1,7 @@
 <!-- @component Starts an action. If unavailable, it stays focusable and shows the reason when pressed. -->
 <script lang="ts">
   import { onMount, untrack } from 'svelte';
-  import { type Act, acts } from '$lib/forms/acts.svelte';
+  import { type Act, acts } from '#lib/forms/acts.svelte.ts';
 
   let {
     act,

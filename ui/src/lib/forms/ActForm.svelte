@@ -1,22 +1,22 @@
 <!-- @component An action's dialog. Saves a draft, merges concurrent edits, and shows errors by field. -->
 <script lang="ts">
   import { tick, untrack } from 'svelte';
-  import { refreshShown } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
-  import { Problem } from '$lib/api/problem';
-  import { session } from '$lib/api/session.svelte';
-  import Code from '$lib/components/Code.svelte';
-  import Dialog from '$lib/components/Dialog.svelte';
-  import Failure from '$lib/components/Failure.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import SessionEnd from '$lib/components/SessionEnd.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import Fields from '$lib/forms/Fields.svelte';
-  import { type Act, type ActDialog, type Finding, acts } from '$lib/forms/acts.svelte';
-  import { Entered, type FieldSpec, type Values, withoutKind } from '$lib/forms/fields';
-  import { mergeValues } from '$lib/forms/merge';
-  import { withApproval } from '$lib/organizations/approvals';
-  import { withMarks } from '$lib/text/names';
+  import { refreshShown } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { Problem } from '#lib/api/problem.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Dialog from '#lib/components/Dialog.svelte';
+  import Failure from '#lib/components/Failure.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import SessionEnd from '#lib/components/SessionEnd.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import Fields from '#lib/forms/Fields.svelte';
+  import { type Act, type ActDialog, type Finding, acts } from '#lib/forms/acts.svelte.ts';
+  import { Entered, type FieldSpec, type Values, withoutKind } from '#lib/forms/fields.ts';
+  import { mergeValues } from '#lib/forms/merge.ts';
+  import { withApproval } from '#lib/organizations/approvals.ts';
+  import { withMarks } from '#lib/text/names.ts';
 
   const PASSWORD_IN_URL = /:\/\/[^/]*:.*@|password\s*=/;
 

@@ -1,13 +1,13 @@
 <!-- @component Renders the overlays of actions: the dialog, a one-time secret, and the result toast. -->
 <script lang="ts">
-  import Code from '$lib/components/Code.svelte';
-  import Dialog from '$lib/components/Dialog.svelte';
-  import Failure from '$lib/components/Failure.svelte';
-  import Icon from '$lib/components/Icon.svelte';
-  import { saveFile } from '$lib/download';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import ActForm from '$lib/forms/ActForm.svelte';
-  import { acts } from '$lib/forms/acts.svelte';
+  import Code from '#lib/components/Code.svelte';
+  import Dialog from '#lib/components/Dialog.svelte';
+  import Failure from '#lib/components/Failure.svelte';
+  import Icon from '#lib/components/Icon.svelte';
+  import { saveFile } from '#lib/download.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import ActForm from '#lib/forms/ActForm.svelte';
+  import { acts } from '#lib/forms/acts.svelte.ts';
 
   const TOAST_MS = 8000;
   const ERROR_TOAST_MS = 20_000;

@@ -1,6 +1,6 @@
 <script lang="ts">
-  import TimeInput from '$lib/forms/TimeInput.svelte';
-  import { type FieldSpec, durationInWords } from '$lib/forms/fields';
+  import TimeInput from '#lib/forms/TimeInput.svelte';
+  import { type FieldSpec, durationInWords } from '#lib/forms/fields.ts';
 
   let { field, value = $bindable(), error }: { field: FieldSpec; value?: string; error?: string } = $props();
   const id = $props.id();

@@ -1,7 +1,7 @@
 <script lang="ts">
-  import { Problem } from '$lib/api/problem';
-  import Field from '$lib/forms/Field.svelte';
-  import type { FieldSpec, Values } from '$lib/forms/fields';
+  import { Problem } from '#lib/api/problem.ts';
+  import Field from '#lib/forms/Field.svelte';
+  import type { FieldSpec, Values } from '#lib/forms/fields.ts';
 
   let {
     fields,

@@ -1,11 +1,11 @@
 <!-- @component A read-only query form. The query runs again after each write. -->
 <script lang="ts" generics="Answer">
   import { type Snippet, untrack } from 'svelte';
-  import { connection } from '$lib/api/connection.svelte';
-  import { Problem } from '$lib/api/problem';
-  import Failure from '$lib/components/Failure.svelte';
-  import Fields from '$lib/forms/Fields.svelte';
-  import { Entered, type FieldSpec, type Values } from '$lib/forms/fields';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { Problem } from '#lib/api/problem.ts';
+  import Failure from '#lib/components/Failure.svelte';
+  import Fields from '#lib/forms/Fields.svelte';
+  import { Entered, type FieldSpec, type Values } from '#lib/forms/fields.ts';
 
   let {
     fields,

@@ -4,8 +4,8 @@ browser's locale instead, and show "01:50 PM" beside the page's "13:50".
 -->
 <script lang="ts">
   import type { HTMLInputAttributes } from 'svelte/elements';
-  import Icon from '$lib/components/Icon.svelte';
-  import { fromTimeInput, toTimeInput } from '$lib/text/time';
+  import Icon from '#lib/components/Icon.svelte';
+  import { fromTimeInput, toTimeInput } from '#lib/text/time.ts';
 
   let { value = $bindable(), ...attributes }: { value?: string } & Omit<HTMLInputAttributes, 'value'> =
     $props();

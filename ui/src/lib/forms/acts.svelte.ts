@@ -3,12 +3,12 @@
 
 import { SvelteSet } from 'svelte/reactivity';
 import { goto } from '$app/navigation';
-import { refreshShown } from '$lib/api/cache';
-import { connection } from '$lib/api/connection.svelte';
-import { Problem } from '$lib/api/problem';
-import { type Scope, session, whyDenied } from '$lib/api/session.svelte';
-import { Entered, type FieldSpec, type Values } from '$lib/forms/fields';
-import { withApproval } from '$lib/organizations/approvals';
+import { refreshShown } from '#lib/api/cache.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { Problem } from '#lib/api/problem.ts';
+import { type Scope, session, whyDenied } from '#lib/api/session.svelte.ts';
+import { Entered, type FieldSpec, type Values } from '#lib/forms/fields.ts';
+import { withApproval } from '#lib/organizations/approvals.ts';
 
 export interface Act {
   /** The button's text. */
@@ -109,8 +109,7 @@ class Acts {
   }
 
   async #show({ message, undo, address, secret, next }: Outcome) {
-    if (address)
-      await goto(address, { keepFocus: address.startsWith('?'), noScroll: address.startsWith('?') });
+    if (address) await goto(address, { reset: !address.startsWith('?') });
     if (secret) this.secret = secret;
     if (next && !this.obstacle(next)) this.open = () => next;
     if (message) this.toast = { message, undo };

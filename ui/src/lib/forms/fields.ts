@@ -1,9 +1,9 @@
 // Forms hold only text, which keeps drafts and merges simple. `Entered` parses the text into API values.
 
-import { Problem } from '$lib/api/problem';
-import { parseDuration, spellOut } from '$lib/text/durations';
-import { fromTimeInput } from '$lib/text/time';
-import { parseBytes } from '$lib/text/units';
+import { Problem } from '#lib/api/problem.ts';
+import { parseDuration, spellOut } from '#lib/text/durations.ts';
+import { fromTimeInput } from '#lib/text/time.ts';
+import { parseBytes } from '#lib/text/units.ts';
 
 export type Values = Record<string, string>;
 export type Choice = string | [value: string, label: string];

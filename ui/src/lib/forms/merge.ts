@@ -1,4 +1,4 @@
-import { Entered, type Values } from '$lib/forms/fields';
+import { Entered, type Values } from '#lib/forms/fields.ts';
 
 /** Merges a concurrent edit into a form, field by field. A conflicting field keeps the user's input. */
 export function mergeValues(base: Values, theirs: Values, mine: Values) {

@@ -2,10 +2,10 @@
 <script lang="ts">
   import { onMount } from 'svelte';
   import { MediaQuery } from 'svelte/reactivity';
-  import { addOutlines } from '$lib/map/outlines';
-  import { type TileSetting, type Tiles, openTiles } from '$lib/map/tiles';
-  import type { Viewport } from '$lib/map/viewport.svelte';
-  import { preferences } from '$lib/preferences.svelte';
+  import { addOutlines } from '#lib/map/outlines.ts';
+  import { type TileSetting, type Tiles, openTiles } from '#lib/map/tiles.ts';
+  import type { Viewport } from '#lib/map/viewport.svelte.ts';
+  import { preferences } from '#lib/preferences.svelte.ts';
 
   /** Keeps the labels and trails of a dark theme readable on tiles that were made for a light one. */
   const DIMMED = 'brightness(0.55)';

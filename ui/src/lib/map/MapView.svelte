@@ -3,16 +3,16 @@
 -->
 <script lang="ts">
   import { type Snippet, onMount, untrack } from 'svelte';
-  import { param, setParams } from '$lib/address';
-  import Notice from '$lib/components/Notice.svelte';
-  import Basemap from '$lib/map/Basemap.svelte';
-  import Markers from '$lib/map/Markers.svelte';
-  import { CLUSTER_RADIUS_PX, clustersOf } from '$lib/map/clusters';
-  import { loadLibrary } from '$lib/map/library';
-  import { type TileSetting, readTileSetting } from '$lib/map/tiles';
-  import { FEW_UNITS_MAX, type PlacedUnit, type Unit } from '$lib/map/units';
-  import { type Point, type SavedView, ZOOM_MAX, formatView, offsetIn, parseView } from '$lib/map/view';
-  import { Viewport } from '$lib/map/viewport.svelte';
+  import { param, setParams } from '#lib/address.ts';
+  import Notice from '#lib/components/Notice.svelte';
+  import Basemap from '#lib/map/Basemap.svelte';
+  import Markers from '#lib/map/Markers.svelte';
+  import { CLUSTER_RADIUS_PX, clustersOf } from '#lib/map/clusters.ts';
+  import { loadLibrary } from '#lib/map/library.ts';
+  import { type TileSetting, readTileSetting } from '#lib/map/tiles.ts';
+  import { FEW_UNITS_MAX, type PlacedUnit, type Unit } from '#lib/map/units.ts';
+  import { type Point, type SavedView, ZOOM_MAX, formatView, offsetIn, parseView } from '#lib/map/view.ts';
+  import { Viewport } from '#lib/map/viewport.svelte.ts';
 
   /** Browsers limit how often a page may change its URL, so the map must rest for this long first. */
   const SETTLE_MS = 250;

@@ -1,10 +1,10 @@
 <!-- @component The SVG layer of a map's units: clusters, labeled markers, and the selected unit with its trail. -->
 <script lang="ts">
-  import { type Box, type Cluster, placeLabels } from '$lib/map/clusters';
-  import type { PlacedUnit } from '$lib/map/units';
-  import { type Point, type View, WORLD_PX, offsetIn } from '$lib/map/view';
-  import { withMarks } from '$lib/text/names';
-  import { amount, counted, duration, sumOf } from '$lib/text/units';
+  import { type Box, type Cluster, placeLabels } from '#lib/map/clusters.ts';
+  import type { PlacedUnit } from '#lib/map/units.ts';
+  import { type Point, type View, WORLD_PX, offsetIn } from '#lib/map/view.ts';
+  import { withMarks } from '#lib/text/names.ts';
+  import { amount, counted, duration, sumOf } from '#lib/text/units.ts';
 
   const MARKER_PX = 7;
   const TRIANGLE = 'M0-10 10 7H-10z';

@@ -1,18 +1,18 @@
 <!-- @component The selected unit's position and values, as of the time `at` if there is one. -->
 <script lang="ts">
   import type { Snippet } from 'svelte';
-  import { setParams } from '$lib/address';
-  import { type InFormation, type Schemas, urlOf } from '$lib/api/routes';
-  import Name from '$lib/components/Name.svelte';
-  import DeviceLink from '$lib/devices/DeviceLink.svelte';
-  import { documentPage } from '$lib/documents/address';
-  import { cellText } from '$lib/documents/columns';
-  import { pairFields } from '$lib/documents/pairs';
-  import { Poll } from '$lib/map/poll.svelte';
-  import type { Unit } from '$lib/map/units';
-  import { withMarks } from '$lib/text/names';
-  import { clockTime } from '$lib/text/time';
-  import { counted } from '$lib/text/units';
+  import { setParams } from '#lib/address.ts';
+  import { type InFormation, type Schemas, urlOf } from '#lib/api/routes.ts';
+  import Name from '#lib/components/Name.svelte';
+  import DeviceLink from '#lib/devices/DeviceLink.svelte';
+  import { documentPage } from '#lib/documents/address.ts';
+  import { cellText } from '#lib/documents/columns.ts';
+  import { pairFields } from '#lib/documents/pairs.ts';
+  import { Poll } from '#lib/map/poll.svelte.ts';
+  import type { Unit } from '#lib/map/units.ts';
+  import { withMarks } from '#lib/text/names.ts';
+  import { clockTime } from '#lib/text/time.ts';
+  import { counted } from '#lib/text/units.ts';
 
   /** Maximum number of values shown. The document's page has the rest. */
   const VALUES_MAX = 50;

@@ -1,11 +1,11 @@
 <!-- @component Sets the `at` parameter to a time since `from`, or removes it at the right end. -->
 <script lang="ts">
   import { onMount } from 'svelte';
-  import { numberParam, setParams } from '$lib/address';
-  import { connection } from '$lib/api/connection.svelte';
-  import State from '$lib/components/State.svelte';
-  import { freshnessOf } from '$lib/map/freshness';
-  import { clockTime } from '$lib/text/time';
+  import { numberParam, setParams } from '#lib/address.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import State from '#lib/components/State.svelte';
+  import { freshnessOf } from '#lib/map/freshness.ts';
+  import { clockTime } from '#lib/text/time.ts';
 
   const STEPS = 500;
   /** Each time is a query with an audit entry of its own, so the slider must rest for this long first. */

@@ -1,6 +1,6 @@
 // Groups markers that would overlap, and chooses the labels that fit.
 
-import type { Point } from '$lib/map/view';
+import type { Point } from '#lib/map/view.ts';
 
 /** Minimum distance between the centers of two clusters. */
 export const CLUSTER_RADIUS_PX = 44;

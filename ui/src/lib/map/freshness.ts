@@ -1,7 +1,7 @@
 // Whether the positions on the map may be called live.
 
-import type { Tone } from '$lib/components/tone';
-import { duration } from '$lib/text/units';
+import type { Tone } from '#lib/components/tone.ts';
+import { duration } from '#lib/text/units.ts';
 
 /** Positions that were requested longer ago than this aren't live. */
 export const LIVE_MS_MAX = 15_000;

@@ -1,8 +1,8 @@
 // Loads the map's libraries and outlines, which are several times the size of the page, when a map is first shown.
 
-import { delay, retryDelayMs } from '$lib/api/client';
+import { delay, retryDelayMs } from '#lib/api/client.ts';
 
-export type Library = typeof import('$lib/map/library.bundle');
+export type Library = typeof import('#lib/map/library.bundle.ts');
 
 const ADDRESS = '/_/map.js';
 /** scripts/package.js replaces this with the script's hash, which the content security policy allows. */
@@ -49,7 +49,7 @@ async function fetchLibrary(): Promise<Library> {
 }
 
 async function load(): Promise<Library> {
-  const library = await (import.meta.env.DEV ? import('$lib/map/library.bundle') : fetchLibrary());
+  const library = await (import.meta.env.DEV ? import('#lib/map/library.bundle.ts') : fetchLibrary());
   const sheet = new CSSStyleSheet();
   // The layer gives the page's own styles precedence.
   sheet.replaceSync(`@layer leaflet { ${library.styles} }`);

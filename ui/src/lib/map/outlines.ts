@@ -3,7 +3,7 @@
 
 import type { Map as LeafletMap } from 'leaflet';
 import type { GeometryCollection, Topology } from 'topojson-specification';
-import type { Library } from '$lib/map/library';
+import type { Library } from '#lib/map/library.ts';
 
 /** From this zoom on, the outlines are at 1:10 million. A wider view would contain too many of their points. */
 const DETAILED_ZOOM_MIN = 5;

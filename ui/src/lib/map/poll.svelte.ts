@@ -1,8 +1,8 @@
 // A query scans the documents, so the map paces its reads by their cost instead of following every change.
 
-import { delay, getReply } from '$lib/api/client';
-import { connection } from '$lib/api/connection.svelte';
-import { Problem } from '$lib/api/problem';
+import { delay, getReply } from '#lib/api/client.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { Problem } from '#lib/api/problem.ts';
 
 const PAUSE_MS_MIN = 3000;
 /** One slow load must not leave the map outdated for long. */

@@ -2,7 +2,7 @@
 // `maxNativeZoom` isn't enough, because a server doesn't tell its last zoom, and that may differ by region.
 
 import type { Coords, DoneCallback, GridLayer } from 'leaflet';
-import type { Library } from '$lib/map/library';
+import type { Library } from '#lib/map/library.ts';
 
 const TILE_PX = 256;
 

@@ -1,9 +1,9 @@
 // The recent positions of every unit of a small fleet. Each is an audited read, so a large fleet has none.
 
 import { SvelteMap } from 'svelte/reactivity';
-import { readOnce } from '$lib/api/client';
-import type { InFormation } from '$lib/api/routes';
-import { FEW_UNITS_MAX, LABEL_FIELDS, type Unit, unitsOf } from '$lib/map/units';
+import { readOnce } from '#lib/api/client.ts';
+import type { InFormation } from '#lib/api/routes.ts';
+import { FEW_UNITS_MAX, LABEL_FIELDS, type Unit, unitsOf } from '#lib/map/units.ts';
 
 const POSITIONS_MAX = 200;
 

@@ -3,11 +3,11 @@
 
 import type { GridLayer } from 'leaflet';
 import type { Source } from 'pmtiles';
-import { delay, retryDelayMs } from '$lib/api/client';
-import { urlOf } from '$lib/api/routes';
-import type { Library } from '$lib/map/library';
-import { rasterLayer } from '$lib/map/rasterTiles';
-import { DRAWN_LAYERS, vectorLayer } from '$lib/map/vectorTiles';
+import { delay, retryDelayMs } from '#lib/api/client.ts';
+import { urlOf } from '#lib/api/routes.ts';
+import type { Library } from '#lib/map/library.ts';
+import { rasterLayer } from '#lib/map/rasterTiles.ts';
+import { DRAWN_LAYERS, vectorLayer } from '#lib/map/vectorTiles.ts';
 
 /** Another node may serve a read of the archive that failed. */
 const READ_TRIES_MAX = 3;

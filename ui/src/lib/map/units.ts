@@ -1,6 +1,6 @@
-import type { Schemas } from '$lib/api/routes';
-import { valueAt } from '$lib/documents/columns';
-import type { Coordinates, Point } from '$lib/map/view';
+import type { Schemas } from '#lib/api/routes.ts';
+import { valueAt } from '#lib/documents/columns.ts';
+import type { Coordinates, Point } from '#lib/map/view.ts';
 
 /** The fields that name a unit, in order of preference. Without one, its key does. */
 export const LABEL_FIELDS = ['callsign', 'name'];

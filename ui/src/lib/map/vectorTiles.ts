@@ -4,7 +4,7 @@
 import type { GridLayer } from 'leaflet';
 import type { PMTiles } from 'pmtiles';
 import type { Feature, Filter, PaintSymbolizer } from 'protomaps-leaflet';
-import type { Library } from '$lib/map/library';
+import type { Library } from '#lib/map/library.ts';
 
 const LAYERS = {
   earth: ['earth'],

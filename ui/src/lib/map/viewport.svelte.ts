@@ -1,8 +1,15 @@
 // A Leaflet map, with its view as reactive state. Tells the user's movements from those of the page.
 
 import type { Map as LeafletMap } from 'leaflet';
-import type { Library } from '$lib/map/library';
-import { type Coordinates, type Point, type SavedView, type View, ZOOM_MAX, extentOf } from '$lib/map/view';
+import type { Library } from '#lib/map/library.ts';
+import {
+  type Coordinates,
+  type Point,
+  type SavedView,
+  type View,
+  ZOOM_MAX,
+  extentOf,
+} from '#lib/map/view.ts';
 
 const FIT_MARGIN_PX = 48;
 /** The closest zoom that fitting chooses, so that nearby markers have surroundings. */

@@ -1,13 +1,13 @@
 <!-- @component The webhooks that receive an organization's problems, or without one, the platform's. -->
 <script lang="ts">
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { orUnknown } from '$lib/components/tone';
-  import ActButton from '$lib/forms/ActButton.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { orUnknown } from '#lib/components/tone.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
   import {
     FORMATS,
     deleteNotifier,
@@ -15,10 +15,10 @@
     readNotifiers,
     setNotifier,
     testNotifier,
-  } from '$lib/notifiers/acts';
-  import { unquoteResponse } from '$lib/sinks/responses';
-  import { commandLine } from '$lib/text/shell';
-  import { amount, duration } from '$lib/text/units';
+  } from '#lib/notifiers/acts.ts';
+  import { unquoteResponse } from '#lib/sinks/responses.ts';
+  import { commandLine } from '#lib/text/shell.ts';
+  import { amount, duration } from '#lib/text/units.ts';
 
   let { org_id }: { org_id?: string } = $props();
   const source = $derived(readNotifiers(org_id));

@@ -1,15 +1,15 @@
 // Without an organization, a notifier is the platform's.
 
-import { read } from '$lib/api/cache';
-import { readOnce, send } from '$lib/api/client';
-import { Problem } from '$lib/api/problem';
-import type { Schemas } from '$lib/api/routes';
-import type { Act } from '$lib/forms/acts.svelte';
-import { type Entered, type FieldSpec, REASON, reasonOption } from '$lib/forms/fields';
-import { KEEPS_CREDENTIALS, REMOVE_CREDENTIALS_FIELD, keptCredentials } from '$lib/sinks/credentials';
-import { credentialFields, credentialsOf, signingSecret } from '$lib/sinks/destination';
-import { commandLine, periodOption } from '$lib/text/shell';
-import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+import { read } from '#lib/api/cache.ts';
+import { readOnce, send } from '#lib/api/client.ts';
+import { Problem } from '#lib/api/problem.ts';
+import type { Schemas } from '#lib/api/routes.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { type Entered, type FieldSpec, REASON, reasonOption } from '#lib/forms/fields.ts';
+import { KEEPS_CREDENTIALS, REMOVE_CREDENTIALS_FIELD, keptCredentials } from '#lib/sinks/credentials.ts';
+import { credentialFields, credentialsOf, signingSecret } from '#lib/sinks/destination.ts';
+import { commandLine, periodOption } from '#lib/text/shell.ts';
+import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
 type Notifier = Schemas['NotifierView'];
 

@@ -1,14 +1,14 @@
 <!-- @component The size and the retention of an organization's document history. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import Figure from '$lib/components/Figure.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { removeRetention, setRetention } from '$lib/organizations/history';
-  import { retentionInWords } from '$lib/organizations/retention';
-  import { byteSize } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import Figure from '#lib/components/Figure.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { removeRetention, setRetention } from '#lib/organizations/history.ts';
+  import { retentionInWords } from '#lib/organizations/retention.ts';
+  import { byteSize } from '#lib/text/units.ts';
 
   let { org_id }: { org_id: string } = $props();
   const history = $derived(read('/orgs/{org_id}/history', { org_id }));

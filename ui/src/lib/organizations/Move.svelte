@@ -1,13 +1,13 @@
 <!-- @component How far an organization's move to a new cluster has come, and the next step. -->
 <script lang="ts">
-  import { type Schemas, urlOf } from '$lib/api/routes';
-  import { session } from '$lib/api/session.svelte';
-  import Code from '$lib/components/Code.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import { moveSteps } from '$lib/organizations/move';
-  import { inWords } from '$lib/text/names';
-  import { commandLine } from '$lib/text/shell';
+  import { type Schemas, urlOf } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import { moveSteps } from '#lib/organizations/move.ts';
+  import { inWords } from '#lib/text/names.ts';
+  import { commandLine } from '#lib/text/shell.ts';
 
   let { org_id, move }: { org_id: string; move: Schemas['MoveView'] } = $props();
 

@@ -1,18 +1,18 @@
 <script lang="ts">
-  import { to } from '$lib/address';
-  import { Resource } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
-  import { flow } from '$lib/api/flow.svelte';
-  import type { Listing } from '$lib/api/listing';
-  import { changeRate } from '$lib/api/series';
-  import Name from '$lib/components/Name.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import { orUnknown } from '$lib/components/tone';
-  import type { Organization } from '$lib/organizations/acts';
-  import { eventsBehind, isTroubled } from '$lib/sinks/states';
-  import { commandLine } from '$lib/text/shell';
-  import { amount, sumOf } from '$lib/text/units';
+  import { to } from '#lib/address.ts';
+  import { Resource } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { flow } from '#lib/api/flow.svelte.ts';
+  import type { Listing } from '#lib/api/listing.ts';
+  import { changeRate } from '#lib/api/series.ts';
+  import Name from '#lib/components/Name.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import { orUnknown } from '#lib/components/tone.ts';
+  import type { Organization } from '#lib/organizations/acts.ts';
+  import { eventsBehind, isTroubled } from '#lib/sinks/states.ts';
+  import { commandLine } from '#lib/text/shell.ts';
+  import { amount, sumOf } from '#lib/text/units.ts';
 
   let list: { source?: Resource<Organization[]>; rows?: Organization[]; listing?: Listing } = $props();
 </script>

@@ -1,13 +1,13 @@
-import { to } from '$lib/address';
-import { send } from '$lib/api/client';
-import type { Schemas } from '$lib/api/routes';
-import { whoIsDisconnected } from '$lib/devices/disconnections';
-import type { Act } from '$lib/forms/acts.svelte';
-import { Entered, REASON, reasonOption, toValues } from '$lib/forms/fields';
-import { changedFields } from '$lib/forms/merge';
-import { inWords } from '$lib/text/names';
-import { commandLine } from '$lib/text/shell';
-import { BYTE_UNITS, counted, exactQuantity } from '$lib/text/units';
+import { to } from '#lib/address.ts';
+import { send } from '#lib/api/client.ts';
+import type { Schemas } from '#lib/api/routes.ts';
+import { whoIsDisconnected } from '#lib/devices/disconnections.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { Entered, REASON, reasonOption, toValues } from '#lib/forms/fields.ts';
+import { changedFields } from '#lib/forms/merge.ts';
+import { inWords } from '#lib/text/names.ts';
+import { commandLine } from '#lib/text/shell.ts';
+import { BYTE_UNITS, counted, exactQuantity } from '#lib/text/units.ts';
 
 export type Organization = Schemas['OrganizationView'];
 

@@ -1,15 +1,15 @@
 // Under the two-person rule, the most sensitive actions require another person's approval first.
 
-import { to } from '$lib/address';
-import { send } from '$lib/api/client';
-import { Problem } from '$lib/api/problem';
-import type { BodyOf, RowOf } from '$lib/api/routes';
-import { session } from '$lib/api/session.svelte';
-import type { Act, Outcome } from '$lib/forms/acts.svelte';
-import { REASON } from '$lib/forms/fields';
-import { retentionInWords, retentionOptions } from '$lib/organizations/retention';
-import { inWords } from '$lib/text/names';
-import { commandLine } from '$lib/text/shell';
+import { to } from '#lib/address.ts';
+import { send } from '#lib/api/client.ts';
+import { Problem } from '#lib/api/problem.ts';
+import type { BodyOf, RowOf } from '#lib/api/routes.ts';
+import { session } from '#lib/api/session.svelte.ts';
+import type { Act, Outcome } from '#lib/forms/acts.svelte.ts';
+import { REASON } from '#lib/forms/fields.ts';
+import { retentionInWords, retentionOptions } from '#lib/organizations/retention.ts';
+import { inWords } from '#lib/text/names.ts';
+import { commandLine } from '#lib/text/shell.ts';
 
 type Approval = RowOf<'/orgs/{org_id}/approvals'>;
 type GuardedAct = BodyOf<'/orgs/{org_id}/approvals'>['act'];

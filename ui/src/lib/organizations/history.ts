@@ -1,13 +1,13 @@
 // History retention deletes the old changes of an organization's documents.
 
-import { send } from '$lib/api/client';
-import { Problem } from '$lib/api/problem';
-import type { Schemas } from '$lib/api/routes';
-import type { Act } from '$lib/forms/acts.svelte';
-import { type Entered, REASON, reasonOption, toValues } from '$lib/forms/fields';
-import { retentionOf, retentionOptions } from '$lib/organizations/retention';
-import { commandLine } from '$lib/text/shell';
-import { BYTE_UNITS, TIME_UNITS, exactQuantity } from '$lib/text/units';
+import { send } from '#lib/api/client.ts';
+import { Problem } from '#lib/api/problem.ts';
+import type { Schemas } from '#lib/api/routes.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { type Entered, REASON, reasonOption, toValues } from '#lib/forms/fields.ts';
+import { retentionOf, retentionOptions } from '#lib/organizations/retention.ts';
+import { commandLine } from '#lib/text/shell.ts';
+import { BYTE_UNITS, TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
 type History = Schemas['HistoryView'];
 

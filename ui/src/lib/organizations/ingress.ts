@@ -1,8 +1,8 @@
 // Actions on the dead letters of commands that arrived over NATS. Without an ID, they apply to all of them.
 
-import { send } from '$lib/api/client';
-import type { Act } from '$lib/forms/acts.svelte';
-import { commandLine } from '$lib/text/shell';
+import { send } from '#lib/api/client.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { commandLine } from '#lib/text/shell.ts';
 
 const CHANGE = 'ingress:change';
 

@@ -1,9 +1,9 @@
 // The steps that move an organization to a new cluster.
 
-import { to } from '$lib/address';
-import { send } from '$lib/api/client';
-import type { Act } from '$lib/forms/acts.svelte';
-import { commandLine } from '$lib/text/shell';
+import { to } from '#lib/address.ts';
+import { send } from '#lib/api/client.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { commandLine } from '#lib/text/shell.ts';
 
 /** On the whole platform. Every step also needs `cluster:release`, which more roles have. */
 const permission = 'organization:delete';

@@ -1,9 +1,9 @@
 // Converts a history retention setting from a form, and to words and CLI options.
 
-import type { Schemas } from '$lib/api/routes';
-import type { Entered } from '$lib/forms/fields';
-import { spellOut } from '$lib/text/durations';
-import { BYTE_UNITS, TIME_UNITS, exactQuantity } from '$lib/text/units';
+import type { Schemas } from '#lib/api/routes.ts';
+import type { Entered } from '#lib/forms/fields.ts';
+import { spellOut } from '#lib/text/durations.ts';
+import { BYTE_UNITS, TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
 type Retention = Schemas['HistoryRetentionBody'];
 

@@ -1,15 +1,15 @@
 <!-- @component The steps from a new installation to a delivered document, checked off as they are completed. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { flow } from '$lib/api/flow.svelte';
-  import type { InOrganization } from '$lib/api/routes';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import { createFormation, formationPage } from '$lib/formations/acts';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { inPlace } from '$lib/forms/acts.svelte';
-  import { createOrganization } from '$lib/organizations/acts';
-  import { createFirstSink } from '$lib/sinks/acts';
+  import { read } from '#lib/api/cache.ts';
+  import { flow } from '#lib/api/flow.svelte.ts';
+  import type { InOrganization } from '#lib/api/routes.ts';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import { createFormation, formationPage } from '#lib/formations/acts.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { inPlace } from '#lib/forms/acts.svelte.ts';
+  import { createOrganization } from '#lib/organizations/acts.ts';
+  import { createFirstSink } from '#lib/sinks/acts.ts';
 
   let { organization }: { organization?: InOrganization } = $props();
   const usage = $derived(organization && read('/orgs/{org_id}/usage', organization).data);

@@ -1,11 +1,11 @@
 <!-- @component The devices of the current formation. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import type { InFormation } from '$lib/api/routes';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import DeviceTable from '$lib/devices/DeviceTable.svelte';
-  import { presenceSummary } from '$lib/devices/presence';
-  import { formationName, formationPage } from '$lib/formations/acts';
+  import { read } from '#lib/api/cache.ts';
+  import type { InFormation } from '#lib/api/routes.ts';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import DeviceTable from '#lib/devices/DeviceTable.svelte';
+  import { presenceSummary } from '#lib/devices/presence.ts';
+  import { formationName, formationPage } from '#lib/formations/acts.ts';
 
   let { formation }: { formation: InFormation } = $props();
   const source = $derived(read('/orgs/{org_id}/formations/{app_id}/presence', formation));

@@ -1,14 +1,14 @@
 <!-- @component Throughput, lag and errors of everything, of an organization, or of one of its sinks. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
-  import { flow } from '$lib/api/flow.svelte';
-  import { type Measure, changeRate, deliveryRate } from '$lib/api/series';
-  import Chart from '$lib/components/Chart.svelte';
-  import Failure from '$lib/components/Failure.svelte';
-  import { axisStart } from '$lib/components/axes';
-  import { preferences } from '$lib/preferences.svelte';
-  import { DAY_MS, sumOf } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { flow } from '#lib/api/flow.svelte.ts';
+  import { type Measure, changeRate, deliveryRate } from '#lib/api/series.ts';
+  import Chart from '#lib/components/Chart.svelte';
+  import Failure from '#lib/components/Failure.svelte';
+  import { axisStart } from '#lib/components/axes.ts';
+  import { preferences } from '#lib/preferences.svelte.ts';
+  import { DAY_MS, sumOf } from '#lib/text/units.ts';
 
   const FINEST_STEP_MS = 5000;
   const RANGES: Record<string, number> = { '15 min': 900_000, '1 h': 3_600_000, '24 h': DAY_MS };

@@ -1,10 +1,10 @@
 <script lang="ts">
-  import Copy from '$lib/components/Copy.svelte';
-  import State from '$lib/components/State.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import type { Need } from '$lib/overview/needs';
-  import { isoTime } from '$lib/text/time';
+  import Copy from '#lib/components/Copy.svelte';
+  import State from '#lib/components/State.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import type { Need } from '#lib/overview/needs.ts';
+  import { isoTime } from '#lib/text/time.ts';
 
   let { needs }: { needs: Need[] } = $props();
 

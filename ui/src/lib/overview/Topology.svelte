@@ -1,20 +1,26 @@
 <!-- @component The data flow from the formations through the leader to the sinks. Three lists on a phone. -->
 <script lang="ts">
-  import { to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
-  import { flow } from '$lib/api/flow.svelte';
-  import { session } from '$lib/api/session.svelte';
-  import { hasMajority, majoritySummary, memberTone, membersByName, stopVerdict } from '$lib/cluster/members';
-  import Name from '$lib/components/Name.svelte';
-  import State from '$lib/components/State.svelte';
-  import { type Tone, orUnknown } from '$lib/components/tone';
-  import { formationName, formationPage } from '$lib/formations/acts';
-  import { allCompleteness, completenessState } from '$lib/formations/completeness';
-  import { currentOrganization } from '$lib/shell/current';
-  import { isTroubled, sinkName, sinkState } from '$lib/sinks/states';
-  import { inWords } from '$lib/text/names';
-  import { amount, counted } from '$lib/text/units';
+  import { to } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { flow } from '#lib/api/flow.svelte.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import {
+    hasMajority,
+    majoritySummary,
+    memberTone,
+    membersByName,
+    stopVerdict,
+  } from '#lib/cluster/members.ts';
+  import Name from '#lib/components/Name.svelte';
+  import State from '#lib/components/State.svelte';
+  import { type Tone, orUnknown } from '#lib/components/tone.ts';
+  import { formationName, formationPage } from '#lib/formations/acts.ts';
+  import { allCompleteness, completenessState } from '#lib/formations/completeness.ts';
+  import { currentOrganization } from '#lib/shell/current.ts';
+  import { isTroubled, sinkName, sinkState } from '#lib/sinks/states.ts';
+  import { inWords } from '#lib/text/names.ts';
+  import { amount, counted } from '#lib/text/units.ts';
 
   interface Box {
     name: string;

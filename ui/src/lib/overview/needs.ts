@@ -1,15 +1,15 @@
 // Issues that need attention. The gateway computes them, except for those that keep it from doing so.
 
-import { to } from '$lib/address';
-import { read } from '$lib/api/cache';
-import { connection } from '$lib/api/connection.svelte';
-import { session } from '$lib/api/session.svelte';
-import { releaseCluster } from '$lib/cluster/acts';
-import { membersByName } from '$lib/cluster/members';
-import type { Tone } from '$lib/components/tone';
-import type { Act } from '$lib/forms/acts.svelte';
-import { problemNeeds } from '$lib/overview/problems';
-import { inWords } from '$lib/text/names';
+import { to } from '#lib/address.ts';
+import { read } from '#lib/api/cache.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { session } from '#lib/api/session.svelte.ts';
+import { releaseCluster } from '#lib/cluster/acts.ts';
+import { membersByName } from '#lib/cluster/members.ts';
+import type { Tone } from '#lib/components/tone.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { problemNeeds } from '#lib/overview/problems.ts';
+import { inWords } from '#lib/text/names.ts';
 
 export interface Need {
   tone: Tone;

@@ -1,13 +1,13 @@
 // Turns the gateway's open problems into entries of "Needs attention".
 
-import { to } from '$lib/address';
-import type { Schemas } from '$lib/api/routes';
-import { finishUpgrade } from '$lib/cluster/acts';
-import type { ClusterStatus } from '$lib/cluster/members';
-import { formationName, formationPage } from '$lib/formations/acts';
-import type { Need } from '$lib/overview/needs';
-import { asSentence, compareNames, inWords, shortId, withMarks } from '$lib/text/names';
-import { amount, counted } from '$lib/text/units';
+import { to } from '#lib/address.ts';
+import type { Schemas } from '#lib/api/routes.ts';
+import { finishUpgrade } from '#lib/cluster/acts.ts';
+import type { ClusterStatus } from '#lib/cluster/members.ts';
+import { formationName, formationPage } from '#lib/formations/acts.ts';
+import type { Need } from '#lib/overview/needs.ts';
+import { asSentence, compareNames, inWords, shortId, withMarks } from '#lib/text/names.ts';
+import { amount, counted } from '#lib/text/units.ts';
 
 type OpenProblem = Schemas['OpenProblem'];
 

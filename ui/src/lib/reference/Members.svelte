@@ -1,8 +1,8 @@
 <!-- @component Fields or parameters. Nested fields are rendered on demand, because types can contain themselves. -->
 <script lang="ts">
-  import Members from '$lib/reference/Members.svelte';
-  import Prose from '$lib/reference/Prose.svelte';
-  import { type Member, type OpenApi, membersOf, typeName } from '$lib/reference/openapi';
+  import Members from '#lib/reference/Members.svelte';
+  import Prose from '#lib/reference/Prose.svelte';
+  import { type Member, type OpenApi, membersOf, typeName } from '#lib/reference/openapi.ts';
 
   let { api, members }: { api: OpenApi; members: Member[] } = $props();
   const expanded = $state<Record<number, boolean>>({});

@@ -1,8 +1,8 @@
 <!-- @component An operation's parameters, request body and responses. -->
 <script lang="ts">
-  import Members from '$lib/reference/Members.svelte';
-  import Prose from '$lib/reference/Prose.svelte';
-  import { type OpenApi, type Operation, membersOf, typeName } from '$lib/reference/openapi';
+  import Members from '#lib/reference/Members.svelte';
+  import Prose from '#lib/reference/Prose.svelte';
+  import { type OpenApi, type Operation, membersOf, typeName } from '#lib/reference/openapi.ts';
 
   let { api, operation }: { api: OpenApi; operation: Operation } = $props();
   const parameters = $derived(

@@ -1,7 +1,7 @@
 <!-- @component The classification banner. Whatever is fixed to the top of the window stays below `--banner`. -->
 <script lang="ts">
   import { onMount } from 'svelte';
-  import { read } from '$lib/api/cache';
+  import { read } from '#lib/api/cache.ts';
 
   /** The update stream needs a session, and reports settings only to those who may read them. */
   const REFRESH_INTERVAL_MS = 60_000;

@@ -2,9 +2,9 @@
 <script lang="ts">
   import { goto } from '$app/navigation';
   import { page } from '$app/state';
-  import { to } from '$lib/address';
-  import { formationName, formationPage } from '$lib/formations/acts';
-  import { currentFormation, readFormations, remember } from '$lib/shell/current';
+  import { to } from '#lib/address.ts';
+  import { formationName, formationPage } from '#lib/formations/acts.ts';
+  import { currentFormation, readFormations, remember } from '#lib/shell/current.ts';
 
   const current = $derived(currentFormation());
   const names = $derived([
@@ -19,7 +19,7 @@
     const target = page.params.app_id
       ? `${formationPage({ org_id, app_id })}/${ofFormation}`
       : to`/orgs/${org_id}/${ofOrganization}`;
-    void goto(target.replace(/\/$/, ''), { keepFocus: true });
+    void goto(target.replace(/\/$/, ''), { reset: false }).then(() => scrollTo(0, 0));
   }
 </script>
 

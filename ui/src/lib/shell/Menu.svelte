@@ -2,15 +2,15 @@
 <script lang="ts">
   import { afterNavigate } from '$app/navigation';
   import { page } from '$app/state';
-  import { to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { session } from '$lib/api/session.svelte';
-  import Icon from '$lib/components/Icon.svelte';
-  import FormationSwitch from '$lib/shell/FormationSwitch.svelte';
-  import { currentFormation } from '$lib/shell/current';
-  import { destinations } from '$lib/shell/destinations';
-  import { deviceTabs } from '$lib/shell/tabs';
-  import { amount } from '$lib/text/units';
+  import { to } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Icon from '#lib/components/Icon.svelte';
+  import FormationSwitch from '#lib/shell/FormationSwitch.svelte';
+  import { currentFormation } from '#lib/shell/current.ts';
+  import { destinations } from '#lib/shell/destinations.ts';
+  import { deviceTabs } from '#lib/shell/tabs.ts';
+  import { amount } from '#lib/text/units.ts';
 
   /** The number of problems that need attention. */
   let { needed }: { needed: number } = $props();

@@ -1,21 +1,21 @@
 <script lang="ts">
   import { goto } from '$app/navigation';
   import { tick, untrack } from 'svelte';
-  import { read } from '$lib/api/cache';
-  import { urlOf } from '$lib/api/routes';
-  import { session } from '$lib/api/session.svelte';
-  import Dialog from '$lib/components/Dialog.svelte';
-  import Failure from '$lib/components/Failure.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import { deviceName, devicePage } from '$lib/devices/presence';
-  import { formationName } from '$lib/formations/acts';
-  import { acts } from '$lib/forms/acts.svelte';
-  import { CALLSIGN_CHARACTERS_MAX, CallsignSearch } from '$lib/shell/callsigns.svelte';
-  import { currentFormation } from '$lib/shell/current';
-  import { destinations } from '$lib/shell/destinations';
-  import { type Hit, findPages } from '$lib/shell/pages';
-  import { pageOfPasted, pageOfPath } from '$lib/shell/pasted';
-  import { inWords } from '$lib/text/names';
+  import { read } from '#lib/api/cache.ts';
+  import { urlOf } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Dialog from '#lib/components/Dialog.svelte';
+  import Failure from '#lib/components/Failure.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import { deviceName, devicePage } from '#lib/devices/presence.ts';
+  import { formationName } from '#lib/formations/acts.ts';
+  import { acts } from '#lib/forms/acts.svelte.ts';
+  import { CALLSIGN_CHARACTERS_MAX, CallsignSearch } from '#lib/shell/callsigns.svelte.ts';
+  import { currentFormation } from '#lib/shell/current.ts';
+  import { destinations } from '#lib/shell/destinations.ts';
+  import { type Hit, findPages } from '#lib/shell/pages.ts';
+  import { pageOfPasted, pageOfPath } from '#lib/shell/pasted.ts';
+  import { inWords } from '#lib/text/names.ts';
 
   const DEVICES_MAX = 5;
 

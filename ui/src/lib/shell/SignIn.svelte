@@ -1,15 +1,15 @@
 <script lang="ts">
   import { page } from '$app/state';
   import { onMount } from 'svelte';
-  import { to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { Problem } from '$lib/api/problem';
-  import { urlOf } from '$lib/api/routes';
-  import { session } from '$lib/api/session.svelte';
-  import Failure from '$lib/components/Failure.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Field from '$lib/forms/Field.svelte';
-  import { preferences } from '$lib/preferences.svelte';
+  import { to } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { Problem } from '#lib/api/problem.ts';
+  import { urlOf } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Failure from '#lib/components/Failure.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Field from '#lib/forms/Field.svelte';
+  import { preferences } from '#lib/preferences.svelte.ts';
 
   const WRONG_TOKEN = new Problem(
     401,

@@ -1,15 +1,15 @@
 <!-- @component Banners for conditions that affect every page: stale data, no quorum, an expiring session. -->
 <script lang="ts">
-  import { to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
-  import { session } from '$lib/api/session.svelte';
-  import { togglePause } from '$lib/api/watch';
-  import Notice from '$lib/components/Notice.svelte';
-  import SessionEnd from '$lib/components/SessionEnd.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { compareNames } from '$lib/text/names';
-  import { clockTime } from '$lib/text/time';
+  import { to } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import { togglePause } from '#lib/api/watch.ts';
+  import Notice from '#lib/components/Notice.svelte';
+  import SessionEnd from '#lib/components/SessionEnd.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { compareNames } from '#lib/text/names.ts';
+  import { clockTime } from '#lib/text/time.ts';
 
   const cluster = $derived(session.may('cluster:read') ? read('/cluster', {}).data : undefined);
   const missing = $derived(cluster?.nodes.filter(({ reachable }) => !reachable).map(({ name }) => name));

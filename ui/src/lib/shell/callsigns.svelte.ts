@@ -1,12 +1,12 @@
-import { readOnce } from '$lib/api/client';
-import { Problem } from '$lib/api/problem';
-import type { InFormation } from '$lib/api/routes';
-import { deviceName, devicePage } from '$lib/devices/presence';
-import { unitOnMap } from '$lib/devices/units';
-import { documentPage } from '$lib/documents/address';
-import { cellText, valueAt } from '$lib/documents/columns';
-import type { Hit } from '$lib/shell/pages';
-import { withMarks } from '$lib/text/names';
+import { readOnce } from '#lib/api/client.ts';
+import { Problem } from '#lib/api/problem.ts';
+import type { InFormation } from '#lib/api/routes.ts';
+import { deviceName, devicePage } from '#lib/devices/presence.ts';
+import { unitOnMap } from '#lib/devices/units.ts';
+import { documentPage } from '#lib/documents/address.ts';
+import { cellText, valueAt } from '#lib/documents/columns.ts';
+import type { Hit } from '#lib/shell/pages.ts';
+import { withMarks } from '#lib/text/names.ts';
 
 const CALLSIGNS_MAX = 5;
 /** Longer text isn't looked up as a callsign. It may be a pasted secret, which the audit log must not record. */

@@ -1,12 +1,12 @@
 // The current formation and organization: those of the page, or else the most recently visited ones.
 
 import { page } from '$app/state';
-import { to } from '$lib/address';
-import { read } from '$lib/api/cache';
-import type { InFormation } from '$lib/api/routes';
-import { session } from '$lib/api/session.svelte';
-import { formationPage } from '$lib/formations/acts';
-import { preferences } from '$lib/preferences.svelte';
+import { to } from '#lib/address.ts';
+import { read } from '#lib/api/cache.ts';
+import type { InFormation } from '#lib/api/routes.ts';
+import { session } from '#lib/api/session.svelte.ts';
+import { formationPage } from '#lib/formations/acts.ts';
+import { preferences } from '#lib/preferences.svelte.ts';
 
 /** Maximum number of formations that the menu and the palette offer. A search by name finds the others. */
 const FORMATIONS_MAX = 100;

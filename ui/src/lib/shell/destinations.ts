@@ -1,13 +1,13 @@
 import { page } from '$app/state';
-import { accessScope } from '$lib/access/scope';
-import { to } from '$lib/address';
-import { read } from '$lib/api/cache';
-import { flow } from '$lib/api/flow.svelte';
-import { type Scope, session } from '$lib/api/session.svelte';
-import { deviceName } from '$lib/devices/presence';
-import { currentFormation, currentOrganization, readOrganizations, sectionPage } from '$lib/shell/current';
-import { sinkName } from '$lib/sinks/states';
-import { shortId } from '$lib/text/names';
+import { accessScope } from '#lib/access/scope.ts';
+import { to } from '#lib/address.ts';
+import { read } from '#lib/api/cache.ts';
+import { flow } from '#lib/api/flow.svelte.ts';
+import { type Scope, session } from '#lib/api/session.svelte.ts';
+import { deviceName } from '#lib/devices/presence.ts';
+import { currentFormation, currentOrganization, readOrganizations, sectionPage } from '#lib/shell/current.ts';
+import { sinkName } from '#lib/sinks/states.ts';
+import { shortId } from '#lib/text/names.ts';
 
 /** Returns the menu entries that the user can read. `key` is the shortcut key to press after `g`. */
 export function destinations() {

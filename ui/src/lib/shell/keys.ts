@@ -1,7 +1,7 @@
 import { goto } from '$app/navigation';
-import { to } from '$lib/address';
-import { togglePause } from '$lib/api/watch';
-import { preferences, switchZone } from '$lib/preferences.svelte';
+import { to } from '#lib/address.ts';
+import { togglePause } from '#lib/api/watch.ts';
+import { preferences, switchZone } from '#lib/preferences.svelte.ts';
 
 /** How long `g` waits for its second key. */
 const CHORD_MS = 1500;

@@ -1,10 +1,10 @@
 // The palette's search for pages.
 
-import { accessScope } from '$lib/access/scope';
-import { type Scope, session } from '$lib/api/session.svelte';
-import { formationName } from '$lib/formations/acts';
-import { currentFormation, currentOrganization, readFormations } from '$lib/shell/current';
-import { destinations } from '$lib/shell/destinations';
+import { accessScope } from '#lib/access/scope.ts';
+import { type Scope, session } from '#lib/api/session.svelte.ts';
+import { formationName } from '#lib/formations/acts.ts';
+import { currentFormation, currentOrganization, readFormations } from '#lib/shell/current.ts';
+import { destinations } from '#lib/shell/destinations.ts';
 import {
   type Tab,
   accessTabs,
@@ -12,7 +12,7 @@ import {
   deviceTabs,
   formationTabs,
   organizationTabs,
-} from '$lib/shell/tabs';
+} from '#lib/shell/tabs.ts';
 
 export interface Hit {
   name: string;

@@ -1,8 +1,8 @@
 // The tabs of the main pages, which the palette also searches.
 
-import { pickParams, to } from '$lib/address';
-import { type InFormation, urlOf } from '$lib/api/routes';
-import { formationPage } from '$lib/formations/acts';
+import { pickParams, to } from '#lib/address.ts';
+import { type InFormation, urlOf } from '#lib/api/routes.ts';
+import { formationPage } from '#lib/formations/acts.ts';
 
 export type Tab = [text: string, href: string, permission?: string];
 

@@ -1,19 +1,19 @@
 <!-- @component Why a sink is not running: since when, what is blocked, the preceding change, and advice. -->
 <script lang="ts">
   import { page } from '$app/state';
-  import { to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import type { Schemas } from '$lib/api/routes';
-  import { session } from '$lib/api/session.svelte';
-  import { actionPhrase, readAudit } from '$lib/audit/log';
-  import Copy from '$lib/components/Copy.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { readableResponse } from '$lib/sinks/responses';
-  import { type Sink, sinkName, sinkState } from '$lib/sinks/states';
-  import { asSentence } from '$lib/text/names';
-  import { clockTime, isoTime } from '$lib/text/time';
-  import { DAY_MS, amount, counted } from '$lib/text/units';
+  import { to } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import type { Schemas } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import { actionPhrase, readAudit } from '#lib/audit/log.ts';
+  import Copy from '#lib/components/Copy.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { readableResponse } from '#lib/sinks/responses.ts';
+  import { type Sink, sinkName, sinkState } from '#lib/sinks/states.ts';
+  import { asSentence } from '#lib/text/names.ts';
+  import { clockTime, isoTime } from '#lib/text/time.ts';
+  import { DAY_MS, amount, counted } from '#lib/text/units.ts';
 
   let { sink, status }: { sink: Sink; status: Schemas['SinkStatus'] } = $props();
   const { tone, phrase } = $derived(sinkState(status.state));

@@ -1,10 +1,10 @@
 <!-- @component Which encoded content a sink receives as JSON. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { send } from '$lib/api/client';
-  import Part from '$lib/components/Part.svelte';
-  import type { Act } from '$lib/forms/acts.svelte';
-  import { toValues } from '$lib/forms/fields';
+  import { read } from '#lib/api/cache.ts';
+  import { send } from '#lib/api/client.ts';
+  import Part from '#lib/components/Part.svelte';
+  import type { Act } from '#lib/forms/acts.svelte.ts';
+  import { toValues } from '#lib/forms/fields.ts';
 
   const ROUTE = '/orgs/{org_id}/sinks/{sink_id}/decoding';
 

@@ -1,15 +1,15 @@
 <!-- @component The latest events that a sink has delivered, as the gateway reads them back from the journal. -->
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import type { Schemas } from '$lib/api/routes';
-  import Code from '$lib/components/Code.svelte';
-  import Failure from '$lib/components/Failure.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { documentPage } from '$lib/documents/address';
-  import { patchSummary, prettyJson } from '$lib/text/json';
-  import { amount } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import type { Schemas } from '#lib/api/routes.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Failure from '#lib/components/Failure.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { documentPage } from '#lib/documents/address.ts';
+  import { patchSummary, prettyJson } from '#lib/text/json.ts';
+  import { amount } from '#lib/text/units.ts';
 
   let { org_id, sink_id }: { org_id: string; sink_id: string } = $props();
   const source = $derived(read('/orgs/{org_id}/sinks/{sink_id}/recent-events', { org_id, sink_id }));

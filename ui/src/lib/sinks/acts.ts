@@ -1,7 +1,7 @@
-import { to } from '$lib/address';
-import { readOnce, send } from '$lib/api/client';
-import type { InOrganization, Schemas } from '$lib/api/routes';
-import type { Act, Finding } from '$lib/forms/acts.svelte';
+import { to } from '#lib/address.ts';
+import { readOnce, send } from '#lib/api/client.ts';
+import type { InOrganization, Schemas } from '#lib/api/routes.ts';
+import type { Act, Finding } from '#lib/forms/acts.svelte.ts';
 import {
   type Choice,
   Entered,
@@ -10,11 +10,11 @@ import {
   type Values,
   reasonOption,
   toValues,
-} from '$lib/forms/fields';
-import { changedFields } from '$lib/forms/merge';
-import { whatGoes } from '$lib/organizations/acts';
-import { backfillSink } from '$lib/sinks/coverage';
-import { KEEPS_CREDENTIALS, REMOVE_CREDENTIALS_FIELD, keptCredentials } from '$lib/sinks/credentials';
+} from '#lib/forms/fields.ts';
+import { changedFields } from '#lib/forms/merge.ts';
+import { whatGoes } from '#lib/organizations/acts.ts';
+import { backfillSink } from '#lib/sinks/coverage.ts';
+import { KEEPS_CREDENTIALS, REMOVE_CREDENTIALS_FIELD, keptCredentials } from '#lib/sinks/credentials.ts';
 import {
   HASH_KEY_FIELD,
   KIND_FIELD,
@@ -24,12 +24,12 @@ import {
   destinationValues,
   settingFields,
   signingSecret,
-} from '$lib/sinks/destination';
-import { COMMON_OPTIONS, optionFields, optionValues, optionsOf } from '$lib/sinks/options';
-import { type Sink, sinkName } from '$lib/sinks/states';
-import { commandLine } from '$lib/text/shell';
-import { fromTimeInput, isoTime, zoneName } from '$lib/text/time';
-import { amount } from '$lib/text/units';
+} from '#lib/sinks/destination.ts';
+import { COMMON_OPTIONS, optionFields, optionValues, optionsOf } from '#lib/sinks/options.ts';
+import { type Sink, sinkName } from '#lib/sinks/states.ts';
+import { commandLine } from '#lib/text/shell.ts';
+import { fromTimeInput, isoTime, zoneName } from '#lib/text/time.ts';
+import { amount } from '#lib/text/units.ts';
 
 const ROUTE = '/orgs/{org_id}/sinks/{sink_id}';
 const NAME: FieldSpec = { name: 'name', label: 'Name', half: true };

@@ -1,10 +1,10 @@
 // Actions on what a sink's destination lacks.
 
-import { send } from '$lib/api/client';
-import type { Act } from '$lib/forms/acts.svelte';
-import { type Sink, sinkName } from '$lib/sinks/states';
-import { asSentence } from '$lib/text/names';
-import { commandLine } from '$lib/text/shell';
+import { send } from '#lib/api/client.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { type Sink, sinkName } from '#lib/sinks/states.ts';
+import { asSentence } from '#lib/text/names.ts';
+import { commandLine } from '#lib/text/shell.ts';
 
 const BACKFILL = '/orgs/{org_id}/sinks/{sink_id}/backfill';
 const STARTED = { message: 'The backfill has started.' };

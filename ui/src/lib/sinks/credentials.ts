@@ -1,7 +1,7 @@
 // Keeps a form that edits a destination from dropping the credentials that it leaves empty.
 
-import type { Schemas } from '$lib/api/routes';
-import type { Entered, FieldSpec } from '$lib/forms/fields';
+import type { Schemas } from '#lib/api/routes.ts';
+import type { Entered, FieldSpec } from '#lib/forms/fields.ts';
 
 export const REMOVE_CREDENTIALS_FIELD: FieldSpec = {
   name: 'remove_credentials',

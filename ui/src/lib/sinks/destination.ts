@@ -1,9 +1,9 @@
 // Form fields for a destination, shared by sinks and audit log forwarding.
 
-import type { Schemas } from '$lib/api/routes';
-import type { ShownOnce } from '$lib/forms/acts.svelte';
-import { Entered, type FieldSpec, type Values, toValues } from '$lib/forms/fields';
-import { BYTE_UNITS, TIME_UNITS, exactQuantity } from '$lib/text/units';
+import type { Schemas } from '#lib/api/routes.ts';
+import type { ShownOnce } from '#lib/forms/acts.svelte.ts';
+import { Entered, type FieldSpec, type Values, toValues } from '#lib/forms/fields.ts';
+import { BYTE_UNITS, TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
 type SinkType = Schemas['SinkType'];
 export type Setting = FieldSpec & { unit?: 'integer' | 'bytes' | 'milliseconds' };

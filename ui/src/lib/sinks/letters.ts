@@ -1,11 +1,11 @@
-import { send } from '$lib/api/client';
-import { type Schemas, urlOf } from '$lib/api/routes';
-import type { Act } from '$lib/forms/acts.svelte';
-import { REASON } from '$lib/forms/fields';
-import { readableResponse } from '$lib/sinks/responses';
-import { type Sink, sinkName } from '$lib/sinks/states';
-import { commandLine, curlLine } from '$lib/text/shell';
-import { amount, counted } from '$lib/text/units';
+import { send } from '#lib/api/client.ts';
+import { type Schemas, urlOf } from '#lib/api/routes.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { REASON } from '#lib/forms/fields.ts';
+import { readableResponse } from '#lib/sinks/responses.ts';
+import { type Sink, sinkName } from '#lib/sinks/states.ts';
+import { commandLine, curlLine } from '#lib/text/shell.ts';
+import { amount, counted } from '#lib/text/units.ts';
 
 type Which = Schemas['Choice'];
 

@@ -1,8 +1,8 @@
 // Form fields for a sink's options. A field is named like its path in them, to match validation errors.
 
-import type { Schemas } from '$lib/api/routes';
-import { type Entered, type Values, toValues } from '$lib/forms/fields';
-import { type Setting, formatSetting } from '$lib/sinks/destination';
+import type { Schemas } from '#lib/api/routes.ts';
+import { type Entered, type Values, toValues } from '#lib/forms/fields.ts';
+import { type Setting, formatSetting } from '#lib/sinks/destination.ts';
 
 type Options = Schemas['SinkOptions'];
 type Option = Setting & { format?: 'list' | 'pairs' };

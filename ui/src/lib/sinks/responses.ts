@@ -1,7 +1,7 @@
 // The gateway stores a failure as one text, `reason: "response"`, in which the destination's response is escaped.
 // This module is the UI's only reader of that format.
 
-import type { Sink } from '$lib/sinks/states';
+import type { Sink } from '#lib/sinks/states.ts';
 
 /** A truncated text lacks the closing quote. */
 const QUOTED_RESPONSE = /: "((?:[^"\\]|\\.)*)"?/;

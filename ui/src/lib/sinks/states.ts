@@ -1,8 +1,8 @@
-import { connection } from '$lib/api/connection.svelte';
-import { flow } from '$lib/api/flow.svelte';
-import type { InOrganization, Schemas } from '$lib/api/routes';
-import type { Tone } from '$lib/components/tone';
-import { derivedName, inWords } from '$lib/text/names';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { flow } from '#lib/api/flow.svelte.ts';
+import type { InOrganization, Schemas } from '#lib/api/routes.ts';
+import type { Tone } from '#lib/components/tone.ts';
+import { derivedName, inWords } from '#lib/text/names.ts';
 
 export type Sink = Schemas['SinkView'];
 

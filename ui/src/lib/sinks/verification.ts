@@ -1,8 +1,8 @@
-import { to } from '$lib/address';
-import { send } from '$lib/api/client';
-import type { Act } from '$lib/forms/acts.svelte';
-import { type Sink, sinkName } from '$lib/sinks/states';
-import { commandLine } from '$lib/text/shell';
+import { to } from '#lib/address.ts';
+import { send } from '#lib/api/client.ts';
+import type { Act } from '#lib/forms/acts.svelte.ts';
+import { type Sink, sinkName } from '#lib/sinks/states.ts';
+import { commandLine } from '#lib/text/shell.ts';
 
 /** Returns whether the gateway can read back what it has delivered to a sink. */
 export function isReadable({ sink_type }: Sink): boolean {

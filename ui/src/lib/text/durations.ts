@@ -1,7 +1,7 @@
 // Parses the durations that people type, and spells them out. The gateway has the same parser in
 // src/config/src/duration, and both are tested with the cases in that folder.
 
-import { DAY_MS } from '$lib/text/units';
+import { DAY_MS } from '#lib/text/units.ts';
 
 const YEAR_MS = 365 * DAY_MS;
 const UNITS: [ms: number, names: string[]][] = [

@@ -1,5 +1,5 @@
-import { parseDuration } from '$lib/text/durations';
-import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+import { parseDuration } from '#lib/text/durations.ts';
+import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
 export function shellWord(value: string | number): string {
   const text = String(value);

@@ -1,7 +1,7 @@
 // Times are displayed and entered in one time zone: the browser's, or UTC.
 
-import { preferences } from '$lib/preferences.svelte';
-import { duration } from '$lib/text/units';
+import { preferences } from '#lib/preferences.svelte.ts';
+import { duration } from '#lib/text/units.ts';
 
 // Both formats receive a date that is already converted to the display time zone.
 const DAY = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', timeZone: 'UTC' });

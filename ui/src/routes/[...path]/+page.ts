@@ -1,5 +1,5 @@
 import { error, redirect } from '@sveltejs/kit';
-import { pageOfPath } from '$lib/shell/pasted';
+import { pageOfPath } from '#lib/shell/pasted.ts';
 
 /** Redirects an API path that has no page of its own to the page that shows it. */
 export function load({ url }) {

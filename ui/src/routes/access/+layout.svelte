@@ -1,10 +1,10 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { session } from '$lib/api/session.svelte';
-  import Filter from '$lib/components/Filter.svelte';
-  import Heading from '$lib/components/Heading.svelte';
-  import Tabs from '$lib/components/Tabs.svelte';
-  import { accessTabs } from '$lib/shell/tabs';
+  import { read } from '#lib/api/cache.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Filter from '#lib/components/Filter.svelte';
+  import Heading from '#lib/components/Heading.svelte';
+  import Tabs from '#lib/components/Tabs.svelte';
+  import { accessTabs } from '#lib/shell/tabs.ts';
 
   let { children } = $props();
   const organizations = $derived(

@@ -1,17 +1,17 @@
 <script lang="ts">
-  import { grantRole, revokeBinding } from '$lib/access/acts';
-  import { accessScope, scopeName } from '$lib/access/scope';
-  import { to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { listQuery } from '$lib/api/listing';
-  import { urlOf } from '$lib/api/routes';
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { toValues } from '$lib/forms/fields';
+  import { grantRole, revokeBinding } from '#lib/access/acts.ts';
+  import { accessScope, scopeName } from '#lib/access/scope.ts';
+  import { to } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { listQuery } from '#lib/api/listing.ts';
+  import { urlOf } from '#lib/api/routes.ts';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { toValues } from '#lib/forms/fields.ts';
 
   const scope = $derived(accessScope());
 </script>

@@ -1,11 +1,11 @@
 <script lang="ts">
   import { page } from '$app/state';
-  import { read } from '$lib/api/cache';
-  import { session } from '$lib/api/session.svelte';
-  import { majoritySummary } from '$lib/cluster/members';
-  import Heading from '$lib/components/Heading.svelte';
-  import Tabs from '$lib/components/Tabs.svelte';
-  import { clusterTabs } from '$lib/shell/tabs';
+  import { read } from '#lib/api/cache.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import { majoritySummary } from '#lib/cluster/members.ts';
+  import Heading from '#lib/components/Heading.svelte';
+  import Tabs from '#lib/components/Tabs.svelte';
+  import { clusterTabs } from '#lib/shell/tabs.ts';
 
   let { children } = $props();
   const cluster = $derived(session.may('cluster:read') ? read('/cluster', {}).data : undefined);

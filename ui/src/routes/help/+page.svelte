@@ -1,9 +1,9 @@
 <script lang="ts">
-  import { to } from '$lib/address';
-  import Code from '$lib/components/Code.svelte';
-  import Heading from '$lib/components/Heading.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import { destinations } from '$lib/shell/destinations';
+  import { to } from '#lib/address.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Heading from '#lib/components/Heading.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import { destinations } from '#lib/shell/destinations.ts';
 
   const KEYS = [
     ['Ctrl K', 'Jump to a page, a callsign, a name, or anything pasted'],

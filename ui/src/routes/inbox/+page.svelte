@@ -1,28 +1,28 @@
 <script lang="ts">
   import { SvelteSet } from 'svelte/reactivity';
-  import { param, to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { listQuery } from '$lib/api/listing';
-  import Filter from '$lib/components/Filter.svelte';
-  import Heading from '$lib/components/Heading.svelte';
-  import Id from '$lib/components/Id.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Tabs from '$lib/components/Tabs.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import Decision from '$lib/devices/Decision.svelte';
+  import { param, to } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { listQuery } from '#lib/api/listing.ts';
+  import Filter from '#lib/components/Filter.svelte';
+  import Heading from '#lib/components/Heading.svelte';
+  import Id from '#lib/components/Id.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Tabs from '#lib/components/Tabs.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import Decision from '#lib/devices/Decision.svelte';
   import {
     applicantKey,
     applicantWarnings,
     approveDevices,
     denyDevices,
     reopenRequest,
-  } from '$lib/devices/inbox';
-  import { formationName } from '$lib/formations/acts';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import type { Act } from '$lib/forms/acts.svelte';
-  import { listHasKey, withMarks } from '$lib/text/names';
+  } from '#lib/devices/inbox.ts';
+  import { formationName } from '#lib/formations/acts.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import type { Act } from '#lib/forms/acts.svelte.ts';
+  import { listHasKey, withMarks } from '#lib/text/names.ts';
 
   const denied = $derived(param('state') === 'denied');
   const [org_id, app_id] = $derived(param('formation').split('/'));

@@ -2,11 +2,11 @@
 <script lang="ts">
   import { goto } from '$app/navigation';
   import { onMount } from 'svelte';
-  import { param, to } from '$lib/address';
+  import { param, to } from '#lib/address.ts';
 
   onMount(() => {
     if (param('window')) window.close();
-    else void goto(to`/`, { replaceState: true });
+    else void goto(to`/`, { replace: true });
   });
 </script>
 

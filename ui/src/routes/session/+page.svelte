@@ -1,17 +1,17 @@
 <script lang="ts">
-  import Sessions from '$lib/access/Sessions.svelte';
-  import { scopeName } from '$lib/access/scope';
-  import { session } from '$lib/api/session.svelte';
-  import Heading from '$lib/components/Heading.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import Field from '$lib/forms/Field.svelte';
-  import type { Act } from '$lib/forms/acts.svelte';
-  import { preferences } from '$lib/preferences.svelte';
-  import { inWords } from '$lib/text/names';
-  import { clockTime } from '$lib/text/time';
+  import Sessions from '#lib/access/Sessions.svelte';
+  import { scopeName } from '#lib/access/scope.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Heading from '#lib/components/Heading.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import Field from '#lib/forms/Field.svelte';
+  import type { Act } from '#lib/forms/acts.svelte.ts';
+  import { preferences } from '#lib/preferences.svelte.ts';
+  import { inWords } from '#lib/text/names.ts';
+  import { clockTime } from '#lib/text/time.ts';
 
   const me = $derived(session.current);
   const signOut = (label: string, everywhere: boolean): Act => ({

@@ -1,15 +1,15 @@
 <script lang="ts">
-  import { grantRole } from '$lib/access/acts';
-  import { SCOPE_FIELDS, accessScope, providerField, rolesByPower } from '$lib/access/scope';
-  import { to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { send } from '$lib/api/client';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import Question from '$lib/forms/Question.svelte';
-  import { Entered, type FieldSpec, type Values } from '$lib/forms/fields';
-  import { asSentence } from '$lib/text/names';
+  import { grantRole } from '#lib/access/acts.ts';
+  import { SCOPE_FIELDS, accessScope, providerField, rolesByPower } from '#lib/access/scope.ts';
+  import { to } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { send } from '#lib/api/client.ts';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import Question from '#lib/forms/Question.svelte';
+  import { Entered, type FieldSpec, type Values } from '#lib/forms/fields.ts';
+  import { asSentence } from '#lib/text/names.ts';
 
   let values = $state<Values>({ org_id: accessScope().org_id ?? '', permission: 'organization:read' });
   const roles = $derived(rolesByPower());

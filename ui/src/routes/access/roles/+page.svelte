@@ -1,7 +1,7 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import Table from '$lib/components/Table.svelte';
-  import { inWords } from '$lib/text/names';
+  import { read } from '#lib/api/cache.ts';
+  import Table from '#lib/components/Table.svelte';
+  import { inWords } from '#lib/text/names.ts';
 </script>
 
 <Table

@@ -1,14 +1,14 @@
 <script lang="ts">
-  import { createApiToken, revokeApiToken, rotateApiToken } from '$lib/access/acts';
-  import { accessScope, scopeName } from '$lib/access/scope';
-  import { read } from '$lib/api/cache';
-  import { listQuery } from '$lib/api/listing';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
+  import { createApiToken, revokeApiToken, rotateApiToken } from '#lib/access/acts.ts';
+  import { accessScope, scopeName } from '#lib/access/scope.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { listQuery } from '#lib/api/listing.ts';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
 </script>
 
 <Part title="API tokens" offers={[createApiToken(accessScope())]}>

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import AuditPage from '$lib/audit/AuditPage.svelte';
+  import AuditPage from '#lib/audit/AuditPage.svelte';
 </script>
 
 <AuditPage />

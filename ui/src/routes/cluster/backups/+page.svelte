@@ -1,17 +1,17 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
-  import { urlOf } from '$lib/api/routes';
-  import { session } from '$lib/api/session.svelte';
-  import { saveBackups } from '$lib/cluster/acts';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { compareNames } from '$lib/text/names';
-  import { commandLine } from '$lib/text/shell';
-  import { byteSize, duration } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { urlOf } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import { saveBackups } from '#lib/cluster/acts.ts';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { compareNames } from '#lib/text/names.ts';
+  import { commandLine } from '#lib/text/shell.ts';
+  import { byteSize, duration } from '#lib/text/units.ts';
 </script>
 
 <Loaded source={read('/cluster/backups', {})}>

@@ -1,14 +1,14 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { moveSecrets } from '$lib/cluster/acts';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { asSentence, compareNames } from '$lib/text/names';
-  import { amount, counted } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import { moveSecrets } from '#lib/cluster/acts.ts';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { asSentence, compareNames } from '#lib/text/names.ts';
+  import { amount, counted } from '#lib/text/units.ts';
 </script>
 
 <Loaded source={read('/cluster/keys', {})}>

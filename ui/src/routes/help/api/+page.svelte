@@ -1,14 +1,14 @@
 <script lang="ts">
-  import { param, setParams } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import Empty from '$lib/components/Empty.svelte';
-  import Filter from '$lib/components/Filter.svelte';
-  import Heading from '$lib/components/Heading.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import OperationDetails from '$lib/reference/OperationDetails.svelte';
-  import Prose from '$lib/reference/Prose.svelte';
-  import { type OpenApi, operationsOf, search } from '$lib/reference/openapi';
+  import { param, setParams } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import Empty from '#lib/components/Empty.svelte';
+  import Filter from '#lib/components/Filter.svelte';
+  import Heading from '#lib/components/Heading.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import OperationDetails from '#lib/reference/OperationDetails.svelte';
+  import Prose from '#lib/reference/Prose.svelte';
+  import { type OpenApi, operationsOf, search } from '#lib/reference/openapi.ts';
 
   const source = read('/openapi.json', {});
   const api = $derived(source.data as unknown as OpenApi | undefined);

@@ -1,14 +1,14 @@
 <script lang="ts">
   import { page } from '$app/state';
-  import { to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import Gone from '$lib/audit/Gone.svelte';
-  import Heading from '$lib/components/Heading.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Tabs from '$lib/components/Tabs.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { changeOrganization, deleteOrganization } from '$lib/organizations/acts';
-  import { organizationTabs } from '$lib/shell/tabs';
+  import { to } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import Gone from '#lib/audit/Gone.svelte';
+  import Heading from '#lib/components/Heading.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Tabs from '#lib/components/Tabs.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { changeOrganization, deleteOrganization } from '#lib/organizations/acts.ts';
+  import { organizationTabs } from '#lib/shell/tabs.ts';
 
   let { params, children: content } = $props();
   const base = $derived(to`/orgs/${params.org_id}`);

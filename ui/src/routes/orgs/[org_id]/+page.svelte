@@ -1,19 +1,19 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { listQuery } from '$lib/api/listing';
-  import Figure from '$lib/components/Figure.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import { orUnknown } from '$lib/components/tone';
-  import { createFormation, formationPage } from '$lib/formations/acts';
-  import DocumentHistory from '$lib/organizations/DocumentHistory.svelte';
-  import Move from '$lib/organizations/Move.svelte';
-  import FlowCharts from '$lib/overview/FlowCharts.svelte';
-  import { commandLine } from '$lib/text/shell';
-  import { amount, byteSize } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import { listQuery } from '#lib/api/listing.ts';
+  import Figure from '#lib/components/Figure.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import { orUnknown } from '#lib/components/tone.ts';
+  import { createFormation, formationPage } from '#lib/formations/acts.ts';
+  import DocumentHistory from '#lib/organizations/DocumentHistory.svelte';
+  import Move from '#lib/organizations/Move.svelte';
+  import FlowCharts from '#lib/overview/FlowCharts.svelte';
+  import { commandLine } from '#lib/text/shell.ts';
+  import { amount, byteSize } from '#lib/text/units.ts';
 
   let { params } = $props();
   const usage = $derived(read('/orgs/{org_id}/usage', params));

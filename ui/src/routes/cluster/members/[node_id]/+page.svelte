@@ -1,21 +1,21 @@
 <script lang="ts">
-  import { to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { promoteMember, removeMember, transferLeadership } from '$lib/cluster/acts';
-  import { memberTone, stopVerdict } from '$lib/cluster/members';
-  import Empty from '$lib/components/Empty.svelte';
-  import Figure from '$lib/components/Figure.svelte';
-  import Heading from '$lib/components/Heading.svelte';
-  import Id from '$lib/components/Id.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { asSentence, inWords } from '$lib/text/names';
-  import { clockTime } from '$lib/text/time';
-  import { amount, byteSize, duration } from '$lib/text/units';
+  import { to } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { promoteMember, removeMember, transferLeadership } from '#lib/cluster/acts.ts';
+  import { memberTone, stopVerdict } from '#lib/cluster/members.ts';
+  import Empty from '#lib/components/Empty.svelte';
+  import Figure from '#lib/components/Figure.svelte';
+  import Heading from '#lib/components/Heading.svelte';
+  import Id from '#lib/components/Id.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { asSentence, inWords } from '#lib/text/names.ts';
+  import { clockTime } from '#lib/text/time.ts';
+  import { amount, byteSize, duration } from '#lib/text/units.ts';
 
   let { params } = $props();
   const isThis = ({ node_id, name }: { node_id: string; name: string }) =>

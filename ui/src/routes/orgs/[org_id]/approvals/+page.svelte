@@ -1,19 +1,19 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
+  import { read } from '#lib/api/cache.ts';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
   import {
     grantApproval,
     guardedActName,
     isOwnRequest,
     switchTwoPersonRule,
     withdrawApproval,
-  } from '$lib/organizations/approvals';
+  } from '#lib/organizations/approvals.ts';
 
   let { params } = $props();
 </script>

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import Providers from '$lib/access/Providers.svelte';
+  import Providers from '#lib/access/Providers.svelte';
 
   let { params } = $props();
 </script>

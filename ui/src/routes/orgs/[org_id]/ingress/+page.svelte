@@ -1,16 +1,16 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import Code from '$lib/components/Code.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { discardCommands, replayCommands } from '$lib/organizations/ingress';
-  import { withMarks } from '$lib/text/names';
-  import { amount } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { discardCommands, replayCommands } from '#lib/organizations/ingress.ts';
+  import { withMarks } from '#lib/text/names.ts';
+  import { amount } from '#lib/text/units.ts';
 
   let { params } = $props();
 </script>

@@ -1,24 +1,24 @@
 <script lang="ts">
   import { untrack } from 'svelte';
-  import { pickParams } from '$lib/address';
-  import { connection } from '$lib/api/connection.svelte';
-  import { flow } from '$lib/api/flow.svelte';
-  import { togglePause } from '$lib/api/watch';
-  import Code from '$lib/components/Code.svelte';
-  import Failure from '$lib/components/Failure.svelte';
-  import Filter from '$lib/components/Filter.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { deviceName, devicePage } from '$lib/devices/presence';
-  import { documentPage } from '$lib/documents/address';
-  import { JournalTail, presenceOf } from '$lib/documents/journal.svelte';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { createSink } from '$lib/sinks/acts';
-  import { patchSummary, prettyJson } from '$lib/text/json';
-  import { inWords } from '$lib/text/names';
-  import { amount } from '$lib/text/units';
+  import { pickParams } from '#lib/address.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { flow } from '#lib/api/flow.svelte.ts';
+  import { togglePause } from '#lib/api/watch.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Failure from '#lib/components/Failure.svelte';
+  import Filter from '#lib/components/Filter.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { deviceName, devicePage } from '#lib/devices/presence.ts';
+  import { documentPage } from '#lib/documents/address.ts';
+  import { JournalTail, presenceOf } from '#lib/documents/journal.svelte.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { createSink } from '#lib/sinks/acts.ts';
+  import { patchSummary, prettyJson } from '#lib/text/json.ts';
+  import { inWords } from '#lib/text/names.ts';
+  import { amount } from '#lib/text/units.ts';
 
   /** Number of past events to load. With a filter, more are loaded because most won't match. */
   const LOOK_BACK_EVENTS = { plain: 50, filtered: 2000 };

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import Notifiers from '$lib/notifiers/Notifiers.svelte';
+  import Notifiers from '#lib/notifiers/Notifiers.svelte';
 
   let { params } = $props();
 </script>

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import Rules from '$lib/access/Rules.svelte';
+  import Rules from '#lib/access/Rules.svelte';
 
   let { params } = $props();
 </script>

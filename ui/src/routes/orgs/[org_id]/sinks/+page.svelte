@@ -1,18 +1,18 @@
 <script lang="ts">
-  import { to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { flow } from '$lib/api/flow.svelte';
-  import { listQuery } from '$lib/api/listing';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import FlowCharts from '$lib/overview/FlowCharts.svelte';
-  import { createSink } from '$lib/sinks/acts';
-  import { destinationSummary } from '$lib/sinks/destination';
-  import { sinkName, sinkState } from '$lib/sinks/states';
-  import { commandLine } from '$lib/text/shell';
-  import { amount } from '$lib/text/units';
+  import { to } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { flow } from '#lib/api/flow.svelte.ts';
+  import { listQuery } from '#lib/api/listing.ts';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import FlowCharts from '#lib/overview/FlowCharts.svelte';
+  import { createSink } from '#lib/sinks/acts.ts';
+  import { destinationSummary } from '#lib/sinks/destination.ts';
+  import { sinkName, sinkState } from '#lib/sinks/states.ts';
+  import { commandLine } from '#lib/text/shell.ts';
+  import { amount } from '#lib/text/units.ts';
 
   let { params } = $props();
 </script>

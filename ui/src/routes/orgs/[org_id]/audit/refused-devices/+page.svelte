@@ -1,6 +1,6 @@
 <script lang="ts">
-  import AuditLog from '$lib/audit/AuditLog.svelte';
-  import Part from '$lib/components/Part.svelte';
+  import AuditLog from '#lib/audit/AuditLog.svelte';
+  import Part from '#lib/components/Part.svelte';
 
   let { params } = $props();
 </script>

@@ -1,15 +1,15 @@
 <script lang="ts">
   import { page } from '$app/state';
-  import { read } from '$lib/api/cache';
-  import Gone from '$lib/audit/Gone.svelte';
-  import Heading from '$lib/components/Heading.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Tabs from '$lib/components/Tabs.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { deleteFormation, formationPage, showCredentials, toggleFormation } from '$lib/formations/acts';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { deviceTabs, formationTabs } from '$lib/shell/tabs';
+  import { read } from '#lib/api/cache.ts';
+  import Gone from '#lib/audit/Gone.svelte';
+  import Heading from '#lib/components/Heading.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Tabs from '#lib/components/Tabs.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { deleteFormation, formationPage, showCredentials, toggleFormation } from '#lib/formations/acts.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { deviceTabs, formationTabs } from '#lib/shell/tabs.ts';
 
   let { params, children: content } = $props();
   const base = $derived(formationPage(params));

@@ -1,15 +1,15 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import Figure from '$lib/components/Figure.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import Completeness from '$lib/formations/Completeness.svelte';
-  import FurtherSettings from '$lib/formations/FurtherSettings.svelte';
-  import Links from '$lib/formations/Links.svelte';
-  import WaitingTransfers from '$lib/formations/WaitingTransfers.svelte';
-  import { MESH_ACCESS, POLICIES, changeFormation, formationPage } from '$lib/formations/acts';
-  import { counted, duration } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import Figure from '#lib/components/Figure.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import Completeness from '#lib/formations/Completeness.svelte';
+  import FurtherSettings from '#lib/formations/FurtherSettings.svelte';
+  import Links from '#lib/formations/Links.svelte';
+  import WaitingTransfers from '#lib/formations/WaitingTransfers.svelte';
+  import { MESH_ACCESS, POLICIES, changeFormation, formationPage } from '#lib/formations/acts.ts';
+  import { counted, duration } from '#lib/text/units.ts';
 
   let { params } = $props();
   const formation = $derived(read('/orgs/{org_id}/formations/{app_id}', params).data);

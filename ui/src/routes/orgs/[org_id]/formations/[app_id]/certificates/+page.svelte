@@ -1,24 +1,24 @@
 <script lang="ts">
-  import { param, pickParams } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
-  import { listQuery } from '$lib/api/listing';
-  import { session } from '$lib/api/session.svelte';
-  import Filter from '$lib/components/Filter.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
+  import { param, pickParams } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { listQuery } from '#lib/api/listing.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Filter from '#lib/components/Filter.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
   import {
     certificateState,
     certificatePage,
     issueCertificate,
     registerCertificate,
-  } from '$lib/devices/certificates';
-  import { rightsSummary } from '$lib/devices/rights';
-  import { formationPage } from '$lib/formations/acts';
-  import { DAY_MS, amount, counted } from '$lib/text/units';
+  } from '#lib/devices/certificates.ts';
+  import { rightsSummary } from '#lib/devices/rights.ts';
+  import { formationPage } from '#lib/formations/acts.ts';
+  import { DAY_MS, amount, counted } from '#lib/text/units.ts';
 
   let { params } = $props();
   const source = $derived(

@@ -1,19 +1,19 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { Problem } from '$lib/api/problem';
-  import { session } from '$lib/api/session.svelte';
-  import Code from '$lib/components/Code.svelte';
-  import Failure from '$lib/components/Failure.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import QrCode from '$lib/components/QrCode.svelte';
-  import Progress from '$lib/devices/Progress.svelte';
-  import { KINDS, type Kind, type Setup, connectDevice, connectFields } from '$lib/devices/connect';
-  import { saveFile } from '$lib/download';
-  import Fields from '$lib/forms/Fields.svelte';
-  import { acts } from '$lib/forms/acts.svelte';
-  import { Entered, type Values } from '$lib/forms/fields';
-  import { asSentence, withMarks } from '$lib/text/names';
+  import { read } from '#lib/api/cache.ts';
+  import { Problem } from '#lib/api/problem.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Failure from '#lib/components/Failure.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import QrCode from '#lib/components/QrCode.svelte';
+  import Progress from '#lib/devices/Progress.svelte';
+  import { KINDS, type Kind, type Setup, connectDevice, connectFields } from '#lib/devices/connect.ts';
+  import { saveFile } from '#lib/download.ts';
+  import Fields from '#lib/forms/Fields.svelte';
+  import { acts } from '#lib/forms/acts.svelte.ts';
+  import { Entered, type Values } from '#lib/forms/fields.ts';
+  import { asSentence, withMarks } from '#lib/text/names.ts';
 
   let { params } = $props();
   const formation = $derived(read('/orgs/{org_id}/formations/{app_id}', params).data);

@@ -1,14 +1,14 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import DeviceTable from '$lib/devices/DeviceTable.svelte';
-  import Paths from '$lib/devices/Paths.svelte';
-  import { expectFormation, isMuted, mute, presenceSummary, unmute } from '$lib/devices/presence';
-  import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import DeviceTable from '#lib/devices/DeviceTable.svelte';
+  import Paths from '#lib/devices/Paths.svelte';
+  import { expectFormation, isMuted, mute, presenceSummary, unmute } from '#lib/devices/presence.ts';
+  import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
   let { params } = $props();
 </script>

@@ -1,15 +1,16 @@
 <script lang="ts">
+  import { afterNavigate } from '$app/navigation';
   import { page } from '$app/state';
-  import { param, pickParams } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { urlOf } from '$lib/api/routes';
-  import Filter from '$lib/components/Filter.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { documentPage } from '$lib/documents/address';
-  import { amount, byteSize, counted, matches } from '$lib/text/units';
+  import { param, pickParams } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { urlOf } from '#lib/api/routes.ts';
+  import Filter from '#lib/components/Filter.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { documentPage } from '#lib/documents/address.ts';
+  import { amount, byteSize, counted, matches } from '#lib/text/units.ts';
 
   let { params, children } = $props();
   const filter = $derived({
@@ -30,6 +31,11 @@
     }),
   );
   const chosen = $derived(page.params.document_id);
+
+  // The list's links keep the focus, which also keeps the page from scrolling to the chosen document.
+  afterNavigate(({ type, from, to }) => {
+    if (type === 'link' && from?.params?.document_id !== to?.params?.document_id) scrollTo(0, 0);
+  });
 </script>
 
 <div class={['row filters', { aside: chosen }]}>
@@ -67,7 +73,7 @@
   {/if}
 </div>
 <div class={{ split: chosen || source.data?.length !== 0 }}>
-  <div class={['stack list', { aside: chosen }]} data-sveltekit-keepfocus>
+  <div class={['stack list', { aside: chosen }]} data-sveltekit-reset="false">
     <Table
       label="Documents"
       sliding={!!param('order')}

@@ -1,11 +1,11 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { session } from '$lib/api/session.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import ApplicationKey from '$lib/formations/ApplicationKey.svelte';
+  import { read } from '#lib/api/cache.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import ApplicationKey from '#lib/formations/ApplicationKey.svelte';
   import {
     addPreset,
     editPolicy,
@@ -13,11 +13,11 @@
     positionFields,
     removePolicy,
     switchDefaults,
-  } from '$lib/formations/policies';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { commandLine } from '$lib/text/shell';
-  import { spellOut } from '$lib/text/durations';
-  import { amount } from '$lib/text/units';
+  } from '#lib/formations/policies.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { commandLine } from '#lib/text/shell.ts';
+  import { spellOut } from '#lib/text/durations.ts';
+  import { amount } from '#lib/text/units.ts';
 
   let { params } = $props();
   const totals = $derived(read('/document-totals', {}, params).data?.[0]);

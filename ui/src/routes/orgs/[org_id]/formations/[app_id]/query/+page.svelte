@@ -1,19 +1,19 @@
 <script lang="ts">
-  import { numberParam, param, pickParams } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { urlOf } from '$lib/api/routes';
-  import Filter from '$lib/components/Filter.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import QueryForm from '$lib/documents/QueryForm.svelte';
-  import QueryWarnings from '$lib/documents/QueryWarnings.svelte';
-  import { documentPage } from '$lib/documents/address';
-  import { cellText, deriveColumns, valueAt } from '$lib/documents/columns';
-  import { readMatches } from '$lib/documents/matches';
-  import type { Choice } from '$lib/forms/fields';
-  import { withMarks } from '$lib/text/names';
-  import { matches } from '$lib/text/units';
+  import { numberParam, param, pickParams } from '#lib/address.ts';
+  import { read } from '#lib/api/cache.ts';
+  import { urlOf } from '#lib/api/routes.ts';
+  import Filter from '#lib/components/Filter.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import QueryForm from '#lib/documents/QueryForm.svelte';
+  import QueryWarnings from '#lib/documents/QueryWarnings.svelte';
+  import { documentPage } from '#lib/documents/address.ts';
+  import { cellText, deriveColumns, valueAt } from '#lib/documents/columns.ts';
+  import { readMatches } from '#lib/documents/matches.ts';
+  import type { Choice } from '#lib/forms/fields.ts';
+  import { withMarks } from '#lib/text/names.ts';
+  import { matches } from '#lib/text/units.ts';
 
   const FORMATS = { csv: 'CSV', ndjson: 'NDJSON', geojson: 'GeoJSON' };
   const OWN_COLUMNS = { Document: '@key', Changed: '@modified' };

@@ -1,12 +1,12 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { listQuery } from '$lib/api/listing';
-  import Id from '$lib/components/Id.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { revokeCertificate } from '$lib/devices/certificates';
-  import ActButton from '$lib/forms/ActButton.svelte';
+  import { read } from '#lib/api/cache.ts';
+  import { listQuery } from '#lib/api/listing.ts';
+  import Id from '#lib/components/Id.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { revokeCertificate } from '#lib/devices/certificates.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
 
   let { params } = $props();
 </script>

@@ -1,17 +1,22 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import Code from '$lib/components/Code.svelte';
-  import Id from '$lib/components/Id.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { formationPage } from '$lib/formations/acts';
-  import { confirmDevices, finishRotation, setRenewalGrace, startRotation } from '$lib/formations/rotation';
-  import { commandLine } from '$lib/text/shell';
-  import { amount, counted, duration } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import Code from '#lib/components/Code.svelte';
+  import Id from '#lib/components/Id.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { formationPage } from '#lib/formations/acts.ts';
+  import {
+    confirmDevices,
+    finishRotation,
+    setRenewalGrace,
+    startRotation,
+  } from '#lib/formations/rotation.ts';
+  import { commandLine } from '#lib/text/shell.ts';
+  import { amount, counted, duration } from '#lib/text/units.ts';
 
   /** Maximum number of devices that are listed. Those that are waiting come first. */
   const LISTED_MAX = 200;

@@ -1,18 +1,18 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
-  import { listQuery } from '$lib/api/listing';
-  import Id from '$lib/components/Id.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { rightsSummary } from '$lib/devices/rights';
-  import { createToken, retireToken, tokenState } from '$lib/devices/tokens';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { commandLine } from '$lib/text/shell';
-  import { amount, counted } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { listQuery } from '#lib/api/listing.ts';
+  import Id from '#lib/components/Id.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { rightsSummary } from '#lib/devices/rights.ts';
+  import { createToken, retireToken, tokenState } from '#lib/devices/tokens.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { commandLine } from '#lib/text/shell.ts';
+  import { amount, counted } from '#lib/text/units.ts';
 
   let { params } = $props();
   const open = $derived(

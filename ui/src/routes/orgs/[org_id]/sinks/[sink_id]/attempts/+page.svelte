@@ -1,11 +1,11 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import Code from '$lib/components/Code.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { readableResponse } from '$lib/sinks/responses';
-  import { amount, byteSize } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import Code from '#lib/components/Code.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { readableResponse } from '#lib/sinks/responses.ts';
+  import { amount, byteSize } from '#lib/text/units.ts';
 
   let { params } = $props();
   const sink = $derived(read('/orgs/{org_id}/sinks/{sink_id}', params).data);

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import AuditLog from '$lib/audit/AuditLog.svelte';
+  import AuditLog from '#lib/audit/AuditLog.svelte';
 
   let { params } = $props();
 </script>

@@ -1,13 +1,13 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import Id from '$lib/components/Id.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import Decoding from '$lib/sinks/Decoding.svelte';
-  import { DELIVERY_FIELDS, deleteSink, destinationFields, seekSink, sinkValues } from '$lib/sinks/acts';
-  import { defaultSetting } from '$lib/sinks/destination';
-  import { inWords } from '$lib/text/names';
+  import { read } from '#lib/api/cache.ts';
+  import Id from '#lib/components/Id.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import Decoding from '#lib/sinks/Decoding.svelte';
+  import { DELIVERY_FIELDS, deleteSink, destinationFields, seekSink, sinkValues } from '#lib/sinks/acts.ts';
+  import { defaultSetting } from '#lib/sinks/destination.ts';
+  import { inWords } from '#lib/text/names.ts';
 
   let { params } = $props();
   const credentials = $derived(read('/orgs/{org_id}/sinks/{sink_id}/credentials', params).data);

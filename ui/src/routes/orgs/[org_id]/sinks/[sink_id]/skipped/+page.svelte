@@ -1,12 +1,12 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { backfillSink, dismissBackfill } from '$lib/sinks/coverage';
-  import { asSentence } from '$lib/text/names';
-  import { amount } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { backfillSink, dismissBackfill } from '#lib/sinks/coverage.ts';
+  import { asSentence } from '#lib/text/names.ts';
+  import { amount } from '#lib/text/units.ts';
 
   let { params } = $props();
   const sink = $derived(read('/orgs/{org_id}/sinks/{sink_id}', params).data);

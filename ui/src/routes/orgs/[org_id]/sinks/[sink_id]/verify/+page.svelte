@@ -1,10 +1,10 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import Name from '$lib/components/Name.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { amount } from '$lib/text/units';
+  import { read } from '#lib/api/cache.ts';
+  import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { amount } from '#lib/text/units.ts';
 
   const DIFFERENCES = {
     missing: 'missing from the destination',

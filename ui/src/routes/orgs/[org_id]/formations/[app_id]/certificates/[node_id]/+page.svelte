@@ -1,20 +1,20 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
-  import { session } from '$lib/api/session.svelte';
-  import AuditLog from '$lib/audit/AuditLog.svelte';
-  import Heading from '$lib/components/Heading.svelte';
-  import Id from '$lib/components/Id.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import { certificateState, revokeCertificate } from '$lib/devices/certificates';
-  import { devicePage } from '$lib/devices/presence';
-  import { rightsSummary } from '$lib/devices/rights';
-  import { formationName } from '$lib/formations/acts';
-  import ActButton from '$lib/forms/ActButton.svelte';
+  import { read } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import AuditLog from '#lib/audit/AuditLog.svelte';
+  import Heading from '#lib/components/Heading.svelte';
+  import Id from '#lib/components/Id.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import { certificateState, revokeCertificate } from '#lib/devices/certificates.ts';
+  import { devicePage } from '#lib/devices/presence.ts';
+  import { rightsSummary } from '#lib/devices/rights.ts';
+  import { formationName } from '#lib/formations/acts.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
 
   let { params } = $props();
   const { org_id, app_id, node_id } = $derived(params);

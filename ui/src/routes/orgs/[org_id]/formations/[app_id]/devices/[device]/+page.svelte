@@ -1,21 +1,21 @@
 <script lang="ts">
-  import { read } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
-  import { urlOf } from '$lib/api/routes';
-  import { session } from '$lib/api/session.svelte';
-  import Heading from '$lib/components/Heading.svelte';
-  import Id from '$lib/components/Id.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
-  import Name from '$lib/components/Name.svelte';
-  import Notice from '$lib/components/Notice.svelte';
-  import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
-  import Time from '$lib/components/Time.svelte';
-  import Contacts from '$lib/devices/Contacts.svelte';
-  import Keys from '$lib/devices/Keys.svelte';
-  import UnitPanel from '$lib/devices/UnitPanel.svelte';
-  import { certificatePage, certificateState } from '$lib/devices/certificates';
+  import { read } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { urlOf } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
+  import Heading from '#lib/components/Heading.svelte';
+  import Id from '#lib/components/Id.svelte';
+  import Loaded from '#lib/components/Loaded.svelte';
+  import Name from '#lib/components/Name.svelte';
+  import Notice from '#lib/components/Notice.svelte';
+  import Part from '#lib/components/Part.svelte';
+  import State from '#lib/components/State.svelte';
+  import Table from '#lib/components/Table.svelte';
+  import Time from '#lib/components/Time.svelte';
+  import Contacts from '#lib/devices/Contacts.svelte';
+  import Keys from '#lib/devices/Keys.svelte';
+  import UnitPanel from '#lib/devices/UnitPanel.svelte';
+  import { certificatePage, certificateState } from '#lib/devices/certificates.ts';
   import {
     deviceName,
     expectDevice,
@@ -25,15 +25,15 @@
     replaceDevice,
     toggleRetired,
     unmute,
-  } from '$lib/devices/presence';
-  import { readWithUnits } from '$lib/devices/units';
-  import { documentPage } from '$lib/documents/address';
-  import { readMatches } from '$lib/documents/matches';
-  import { formationName, formationPage } from '$lib/formations/acts';
-  import { dismissOutstanding, qualityOf } from '$lib/formations/links';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { shortId, withMarks } from '$lib/text/names';
-  import { TIME_UNITS, amount, byteSize, counted, exactQuantity } from '$lib/text/units';
+  } from '#lib/devices/presence.ts';
+  import { readWithUnits } from '#lib/devices/units.ts';
+  import { documentPage } from '#lib/documents/address.ts';
+  import { readMatches } from '#lib/documents/matches.ts';
+  import { formationName, formationPage } from '#lib/formations/acts.ts';
+  import { dismissOutstanding, qualityOf } from '#lib/formations/links.ts';
+  import ActButton from '#lib/forms/ActButton.svelte';
+  import { shortId, withMarks } from '#lib/text/names.ts';
+  import { TIME_UNITS, amount, byteSize, counted, exactQuantity } from '#lib/text/units.ts';
 
   const DOCUMENTS_PER_PAGE = 20;
 
