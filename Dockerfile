@@ -7,7 +7,7 @@
 # `--build-context binary=DIR` uses DIR/peat-gateway instead of the `binary` stage, and skips compilation.
 # Releases use this to supply the profile-optimized binary from .ci/release. .ci/image-test tests this file.
 
-FROM node:20-bookworm-slim AS ui
+FROM node:26-bookworm-slim AS ui
 WORKDIR /src/ui
 COPY ui/package.json ui/package-lock.json ./
 RUN npm ci
@@ -15,7 +15,7 @@ COPY docs/reference/openapi.json ../docs/reference/
 COPY ui ./
 RUN npm run build && rm -r node_modules
 
-FROM rust:1.95.0-slim-bookworm AS binary
+FROM rust:1.100.1-slim-bookworm AS binary
 ARG FEATURES=full
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends clang g++ libclang-dev libssl-dev make pkg-config \
@@ -28,7 +28,7 @@ ARG REVISION=unknown
 # Cargo compares modification times, which don't show whether the cache was built from these sources, so only the
 # dependencies are reused.
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    rm -rf target/release/.fingerprint/peat-gateway* \
+    rm -rf target/release/build/peat-gateway* \
     && CC=clang PEAT_UI=required BUILD_REVISION="$REVISION" \
         cargo build --release --locked --features "$FEATURES" --bin peat-gateway \
         --config profile.release.package.peat-gateway.strip=false --config 'profile.release.lto="thin"' \

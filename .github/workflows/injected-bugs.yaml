@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # The chaos suite creates network namespaces and mounts file systems.
       options: --privileged --init
       # The same volumes as in test.yaml.

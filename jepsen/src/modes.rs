@@ -356,7 +356,7 @@ pub fn shrink(stored: &Path, options: &Options) -> Result<Verdict> {
                     if same { "still fails" } else { "not reproduced" }
                 ))?;
                 if same {
-                    smaller = Some((rest.clone(), directory));
+                    smaller = Some((rest, directory));
                     break;
                 }
             }

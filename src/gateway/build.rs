@@ -19,7 +19,8 @@ fn link_allocator() {
     if env::var_os("ROCKSDB_LIB_DIR").is_some() {
         build.define("PREBUILT_ROCKSDB", None);
     }
-    link_objects(build.cpp(true).std("c++17").include(headers).file("src/gateway/allocator.cc"));
+    // This is C++23, by the only name that Debian 12's clang knows.
+    link_objects(build.cpp(true).std("c++2b").include(headers).file("src/gateway/allocator.cc"));
 }
 
 fn restrict_kafka_tls() {
@@ -29,7 +30,7 @@ fn restrict_kafka_tls() {
         |name: &str| name.starts_with("DEP_AWS_LC_FIPS_") && name.ends_with("_INCLUDE");
     let found = env::vars().find(|(name, _)| is_headers(name));
     let (_, headers) = found.expect("aws-lc-fips-sys names its headers");
-    link_objects(cc::Build::new().include(headers).file("src/gateway/kafka_tls.c"));
+    link_objects(cc::Build::new().std("c2x").include(headers).file("src/gateway/kafka_tls.c"));
     // Keeping the wrapper makes the link fail if AWS-LC ever renames the function, which would bypass the wrapper.
     println!("cargo::rustc-link-arg-bins=-Wl,--wrap=SSL_CTX_new,--undefined=__wrap_SSL_CTX_new");
 }

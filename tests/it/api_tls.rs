@@ -86,7 +86,11 @@ fn trusting(authority: &Path, protocol: &[u8]) -> ClientConfig {
     let mut roots = RootCertStore::empty();
     let authority = CertificateDer::from_pem_file(authority).expect("a certificate");
     roots.add(authority).expect("a CA certificate");
-    let mut client = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+    let mut client = ClientConfig::builder_with_provider(peat_gateway_crypto::tls::provider())
+        .with_safe_default_protocol_versions()
+        .expect("the defaults")
+        .with_root_certificates(roots)
+        .with_no_client_auth();
     client.alpn_protocols = vec![protocol.to_vec()];
     client
 }

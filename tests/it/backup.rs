@@ -368,8 +368,8 @@ fn two_of_three_disks_are_lost_and_the_third_is_recovered_as_a_new_cluster() {
         cluster.wait_equal().await;
         let old = any.read("/cluster").await;
         cluster.nodes.iter_mut().for_each(support::cluster::NodeProcess::kill);
-        for lost in 0..2 {
-            std::fs::remove_dir_all(&cluster.nodes[lost].data).expect("the data is removed");
+        for lost in &cluster.nodes[..2] {
+            std::fs::remove_dir_all(&lost.data).expect("the data is removed");
         }
         let data = cluster.nodes[2].data.clone();
         let recover = |more: &[&str]| {

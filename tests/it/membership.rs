@@ -56,9 +56,9 @@ fn three_grow_to_five_and_shrink_again_under_load_and_nothing_acknowledged_is_lo
         let survivor = cluster.api(0);
         wait_voters(&survivor, 3).await;
         let load = Load::start(&survivor, 4).await;
-        for index in 3..5 {
-            cluster.nodes[index].start();
-            wait_voters(&survivor, index + 1).await;
+        for (node, voters) in cluster.nodes[3..].iter_mut().zip([4, 5]) {
+            node.start();
+            wait_voters(&survivor, voters).await;
         }
         let five = wait_voters(&survivor, 5).await;
         for (left, index) in [(4, 1), (3, 2)] {

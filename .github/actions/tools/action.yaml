@@ -17,7 +17,7 @@ runs:
         apt-get install -y -qq kmod
         modprobe br_netfilter
     - uses: actions/setup-node@v6
-      with: {node-version: 20}
+      with: {node-version: 26}
     - uses: actions/setup-go@v6
       with: {go-version: stable, cache: false}
     - uses: mamba-org/setup-micromamba@v2

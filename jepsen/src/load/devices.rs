@@ -100,7 +100,7 @@ pub(super) fn request(
     token: Option<&str>,
 ) -> Value {
     let mut secret = [0; 32];
-    for (to, from) in secret.chunks_exact_mut(8).zip(seed) {
+    for (to, from) in secret.as_chunks_mut::<8>().0.iter_mut().zip(seed) {
         to.copy_from_slice(&from.to_le_bytes());
     }
     let key = SigningKey::from_bytes(&secret);

@@ -59,7 +59,7 @@ pub(super) fn filter(text: &str) -> Result<String, String> {
     // Quoted text and the rest alternate. An escaped quote or backslash isn't part of any time.
     let unescaped = text.replace(r"\\", "_").replace(r#"\""#, "_");
     let parts = Vec::from_iter(unescaped.split('"'));
-    for pair in parts.chunks_exact(2) {
+    for pair in parts.as_chunks::<2>().0 {
         let before = pair[0].trim_end().to_ascii_lowercase();
         let orders = ["<", "<=", ">", ">=", " lt", " le", " gt", " ge"];
         if orders.iter().any(|operator| before.ends_with(operator)) {

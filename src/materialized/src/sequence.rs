@@ -184,7 +184,7 @@ impl Sequence {
             }
         };
         let previous = std::mem::replace(&mut element.width, width);
-        let mut next = Some(element.leaf).filter(|_| previous != width);
+        let mut next = (previous != width).then_some(element.leaf);
         while let Some(at) = next {
             let node = &mut self.nodes[at];
             node.size.index = node.size.index + width - previous;

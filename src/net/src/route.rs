@@ -19,7 +19,7 @@ pub fn proxy_for(
 ) -> Result<Option<Url>, ProxyError> {
     // The matcher is the one that reqwest uses. Only its exceptions matter here.
     let direct = proxy::direct(proxy::value(variables, "no_proxy").unwrap_or_default());
-    let matcher = Matcher::builder().all("http://proxy").no(direct).build();
+    let matcher = Matcher::builder().all("http://proxy").no(direct).build_lossy();
     if url.as_str().parse().is_ok_and(|uri| matcher.intercept(&uri).is_none()) {
         return Ok(None);
     }

@@ -37,7 +37,7 @@ fn rejecting_dead_slow_and_gone_sinks_block_nothing_and_catch_up() {
         gone.fail(Some(StatusCode::GONE));
         let throttled = slow.clone();
         let throttle = AbortOnDropHandle::new(tokio::spawn(async move {
-            for released in 0.. {
+            for released in 0..usize::MAX {
                 throttled.hold_after(released);
                 tokio::time::sleep(Duration::from_millis(125)).await;
             }

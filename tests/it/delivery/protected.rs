@@ -87,8 +87,15 @@ async fn behind_tls(receiver: &Receiver, authority: &TestCa) -> String {
         .add_parsable_certificates(pem::parse_certificates(authority.pem.as_bytes()).expect("PEM"));
     let chain = pem::parse_certificates(own.cert.as_bytes()).expect("PEM");
     let key = pem::parse_private_key(own.key.as_bytes()).expect("PEM");
-    let clients = WebPkiClientVerifier::builder(roots.into()).build().expect("a verifier");
-    let tls = rustls::ServerConfig::builder()
+    let clients = WebPkiClientVerifier::builder_with_provider(
+        roots.into(),
+        peat_gateway_crypto::tls::provider(),
+    )
+    .build()
+    .expect("a verifier");
+    let tls = rustls::ServerConfig::builder_with_provider(peat_gateway_crypto::tls::provider())
+        .with_safe_default_protocol_versions()
+        .expect("the defaults")
         .with_client_cert_verifier(clients)
         .with_single_cert(chain, key);
     let acceptor =

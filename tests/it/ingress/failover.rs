@@ -105,7 +105,7 @@ async fn start() -> Option<(Server, Cluster, Client)> {
     let server = server.started(&settings).await?;
     let url = format!("tls://127.0.0.1:{}", server.port);
     let file = |name| server.directory().join(name);
-    rustls::crypto::ring::default_provider().install_default().ok();
+    peat_gateway_crypto::tls::install_provider();
     let options = ConnectOptions::with_user_and_password("peat".to_owned(), PASSWORD.to_owned())
         .add_root_certificates(file("ca.pem"))
         .add_client_certificate(file("cert.pem"), file("key.pem"));

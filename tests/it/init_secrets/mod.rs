@@ -71,7 +71,7 @@ impl Namespace {
         let der = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).expect("PEM");
         let mut roots = rustls::RootCertStore::empty();
         roots.add(der(ca)).expect("a CA");
-        let provider = rustls::crypto::ring::default_provider().into();
+        let provider = peat_gateway_crypto::tls::provider();
         let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build();
         let leaf = der(&self.value("api-tls", "tls.crt"));
         let name = name.try_into();

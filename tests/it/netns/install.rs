@@ -93,7 +93,7 @@ async fn fill(api: &Api, entries: u64) {
                 let left = goal.load(Ordering::Relaxed);
                 let body = json!({ "display_name": left.to_string() });
                 if api.patch_once(&path, &body).await == WriteOutcome::Done {
-                    goal.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+                    goal.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
                         left.checked_sub(1)
                     })
                     .ok();

@@ -25,7 +25,7 @@ fn health_reports_providers_until_they_can_be_reached_and_trusted() {
         node.env("TLS_CERT", &signed.cert).env("TLS_KEY", &signed.key);
         node.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let Ok(mut node) = node.spawn() else {
-            return not_run("a test with mocks of providers", "install Node.js 20.19 or later");
+            return not_run("a test with mocks of providers", "install Node.js 26 or later");
         };
         let mut lines = BufReader::new(node.stdout.take().expect("a pipe")).lines();
         let base = lines.next_line().await.expect("text").expect("the mocks print their URL");

@@ -70,16 +70,14 @@ impl BucketFront {
         let signed = ca.sign_for(&["objects.test".to_owned()], 2099);
         let chain =
             vec![CertificateDer::from_pem_slice(signed.cert.as_bytes()).expect("a certificate")];
-        let tls = rustls::ServerConfig::builder_with_provider(Arc::new(
-            rustls::crypto::ring::default_provider(),
-        ))
-        .with_safe_default_protocol_versions()
-        .expect("versions")
-        .with_no_client_auth()
-        .with_single_cert(
-            chain,
-            PrivateKeyDer::from_pem_slice(signed.key.as_bytes()).expect("a key"),
-        );
+        let tls = rustls::ServerConfig::builder_with_provider(peat_gateway_crypto::tls::provider())
+            .with_safe_default_protocol_versions()
+            .expect("versions")
+            .with_no_client_auth()
+            .with_single_cert(
+                chain,
+                PrivateKeyDer::from_pem_slice(signed.key.as_bytes()).expect("a key"),
+            );
         let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(tls.expect("a configuration")));
         tasks.spawn(async move {
             while let Ok((client, _)) = proxy.accept().await {

@@ -101,7 +101,7 @@ pub fn log_tail(log: &Path) -> String {
 
 /// Builds the runtime for a scenario.
 pub fn runtime() -> tokio::runtime::Runtime {
-    rustls::crypto::ring::default_provider().install_default().ok();
+    peat_gateway_crypto::tls::install_provider();
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()

@@ -159,12 +159,20 @@ impl TlsProxy {
         let own = authority.sign(2100);
         let mut roots = rustls::RootCertStore::empty();
         roots.add_parsable_certificates(certificates(&authority.pem));
-        let clients = WebPkiClientVerifier::builder(roots.into()).build().expect("a verifier");
+        let clients = WebPkiClientVerifier::builder_with_provider(
+            roots.into(),
+            peat_gateway_crypto::tls::provider(),
+        )
+        .build()
+        .expect("a verifier");
         let key = pem::parse_private_key(own.key.as_bytes()).expect("PEM");
-        let mut tls = rustls::ServerConfig::builder()
-            .with_client_cert_verifier(clients)
-            .with_single_cert(certificates(&own.cert), key)
-            .expect("a certificate with its key");
+        let mut tls =
+            rustls::ServerConfig::builder_with_provider(peat_gateway_crypto::tls::provider())
+                .with_safe_default_protocol_versions()
+                .expect("the defaults")
+                .with_client_cert_verifier(clients)
+                .with_single_cert(certificates(&own.cert), key)
+                .expect("a certificate with its key");
         tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(tls));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");

@@ -37,8 +37,8 @@ impl Segment {
 
     /// The index of the segment's first entry; `None` for an empty segment.
     pub(super) fn first(&self) -> Option<u64> {
-        Some(self.records.last?.index + 1 - self.records.starts.len() as u64)
-            .filter(|_| !self.records.starts.is_empty())
+        let first = self.records.last?.index + 1 - self.records.starts.len() as u64;
+        (!self.records.starts.is_empty()).then_some(first)
     }
 
     /// Returns whether the next record, of the given size, should go into a new file.

@@ -116,17 +116,16 @@ impl CollectionPolicy {
                 "must have at most {VERSION_FIELDS_MAX} dotted paths, such as `meta.updated_at`"
             );
             ("version_fields", rule)
-        } else if let Some(field) = match (&self.latitude_field, &self.longitude_field) {
-            (None, None) => None,
-            (latitude, _) if !latitude.as_ref().is_some_and(is_path) => Some("latitude_field"),
-            (_, longitude) => {
-                (!longitude.as_ref().is_some_and(is_path)).then_some("longitude_field")
-            }
-        } {
+        } else {
+            let field = match (&self.latitude_field, &self.longitude_field) {
+                (None, None) => None,
+                (latitude, _) if !latitude.as_ref().is_some_and(is_path) => Some("latitude_field"),
+                (_, longitude) => {
+                    (!longitude.as_ref().is_some_and(is_path)).then_some("longitude_field")
+                }
+            }?;
             let rule = "must be a dotted path, such as `gps.lat`; name both coordinates or neither";
             (field, rule.to_owned())
-        } else {
-            return None;
         })
     }
 }

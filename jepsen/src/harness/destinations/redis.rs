@@ -66,7 +66,7 @@ impl Server for Redis {
         let entries: Vec<(String, Vec<String>)> =
             serde_json::from_str(&send(process, &["XRANGE", STREAM, "-", "+"])?)?;
         let record = |(id, fields): (String, Vec<String>)| -> Result<_> {
-            let field = fields.chunks_exact(2).find(|field| field[0] == "event");
+            let field = fields.as_chunks::<2>().0.iter().find(|field| field[0] == "event");
             let body = &field.with_context(|| format!("entry {id} has no event"))?[1];
             let event = delivery(body.as_bytes())?;
             Ok((event.document.clone(), Some(event)))

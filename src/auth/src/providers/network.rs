@@ -22,6 +22,7 @@ impl Providers {
     ///
     /// # Errors
     /// The error that a sign-in would fail with, and its cause.
+    #[expect(clippy::result_large_err, reason = "a check runs rarely, and waits for the network")]
     pub async fn health(&self, record: Provider) -> Result<(), Failure<Error>> {
         let misconfigured = |error| Failure::new(Cause::Misconfigured, error);
         let StoredProvider { record, definition } =

@@ -119,12 +119,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let outcome =
                 backup::restore(&file, &data_dir, options, &operator(), &mut |p| meter.show(p))?;
             let carried = backup::carried_move(&file);
-            let mut text = render_outcome(
-                format,
-                &outcome,
-                &data_dir,
-                Some(options).filter(|_| carried.is_none()),
-            );
+            let mut text =
+                render_outcome(format, &outcome, &data_dir, carried.is_none().then_some(options));
             if let Some(carried) = carried.filter(|_| format == Format::Table) {
                 let org = carried.org_id;
                 text += &format!(

@@ -25,7 +25,7 @@ impl Interfaces {
 }
 
 fn read_interfaces() -> Vec<IpAddr> {
-    let mut interfaces = netdev::get_interfaces();
+    let mut interfaces = Vec::from_iter(netdev::interfaces());
     interfaces.retain(|one| one.is_up() && one.is_running() && !one.is_loopback());
     interfaces.sort_by_key(|one| !one.default);
     preferred(interfaces.iter().flat_map(netdev::Interface::ip_addrs).collect())

@@ -59,6 +59,7 @@ fn the_example_key_of_rfc_8410_loads_and_a_truncated_one_does_not() {
 #[test]
 fn only_the_fips_build_rejects_a_provider_that_is_not_in_fips_mode() {
     assert_eq!(mode::check_tls("a test", tls::provider().fips()), Ok(()));
+    #[expect(deprecated, reason = "this provider has no FIPS mode")]
     let other = rustls::crypto::ring::default_provider();
     let rejection = mode::IS_FIPS.then_some(mode::NotInFipsMode::Tls("a test"));
     assert_eq!(mode::check_tls("a test", other.fips()).err(), rejection);

@@ -21,8 +21,7 @@ fn server(serve: fn(TcpStream)) -> String {
 fn present_self_signed_certificate(mut stream: TcpStream) {
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-    let config =
-        ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+    let config = ServerConfig::builder_with_provider(peat_gateway_crypto::tls::provider());
     let config =
         config.with_safe_default_protocol_versions().expect("the defaults").with_no_client_auth();
     let config = config.with_single_cert(vec![own.cert.der().clone()], key).expect("its key");

@@ -162,7 +162,7 @@ pub fn announced_heads(message: &[u8]) -> Option<Vec<ChangeHash>> {
 fn leading_hashes(mut body: &[u8]) -> Option<Vec<ChangeHash>> {
     let heads = unsigned(&mut body).ok()?;
     let heads = take(&mut body, heads.checked_mul(HASH_BYTES)?).ok()?;
-    heads.chunks_exact(HASH_BYTES as usize).map(|hash| hash.try_into().ok()).collect()
+    Some(heads.as_chunks().0.iter().copied().map(ChangeHash).collect())
 }
 
 /// Decodes the bytes of one journal event, which are concatenated change chunks.

@@ -384,7 +384,7 @@ async fn write(link: LinkId, sender: &LinkSender, outbox: &Outbox) -> Infallible
             Err(error @ SendError::Closed) => {
                 tracing::debug!(%error, "failed to write to device link");
                 sender.close(CLOSE_CODE, "");
-                return std::future::pending().await;
+                std::future::pending::<()>().await;
             }
         }
     }

@@ -68,9 +68,8 @@ async fn snapshot_with_known_heads_is_not_loaded_even_by_a_new_leader() {
     change(&mut document, 9);
     send_snapshot(&mut harness, document.save());
     journal(&mut harness).await;
-    for payload in [document.save(), old.clone()] {
+    for mut corrupt in [document.save(), old.clone()] {
         // The heads identify the document, so the corrupt bytes after them are never read.
-        let mut corrupt = payload.clone();
         let end = corrupt.len() - 20;
         corrupt[end..].fill(0);
         send_snapshot(&mut harness, corrupt);

@@ -41,7 +41,7 @@ fn providers_work_as_their_documentation_describes() {
         node.arg(root().join("tests/fixtures/identity/vendors.mjs"));
         node.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let Ok(mut node) = node.spawn() else {
-            return not_run("a test with mocks of providers", "install Node.js 20.19 or later");
+            return not_run("a test with mocks of providers", "install Node.js 26 or later");
         };
         let mut lines = BufReader::new(node.stdout.take().expect("a pipe")).lines();
         let base = lines.next_line().await.expect("text").expect("the mocks print their URL");

@@ -139,7 +139,7 @@ impl Server for Stream {
         }
         for (newest, oldest) in pages.into_iter().rev() {
             for (_, fields) in self.page(connection, &newest, &oldest).await?.into_iter().rev() {
-                let body = fields.chunks_exact(2).find(|pair| pair[0] == b"event");
+                let body = fields.as_chunks::<2>().0.iter().find(|pair| pair[0] == b"event");
                 let stored = body.and_then(|pair| {
                     event_log::document_event(&self.org, formations, pair[1].clone().into())
                 });
