@@ -85,8 +85,6 @@ impl<'a> Visit<'a> for Checker {
     }
 
     fn visit_expr_match(&mut self, choice: &'a syn::ExprMatch) {
-        let is_bool =
-            |pattern: &Pat| matches!(pattern, Pat::Lit(ExprLit { lit: Lit::Bool(_), .. }));
         if choice.arms.iter().any(|arm| is_bool(&arm.pat)) {
             self.report(Violation::MatchOnBool, choice);
         }
@@ -101,6 +99,13 @@ impl<'a> Visit<'a> for Checker {
             self.report(Violation::MixedOperators, operation);
         }
         visit::visit_expr_binary(self, operation);
+    }
+}
+
+fn is_bool(pattern: &Pat) -> bool {
+    match pattern {
+        Pat::Guard(guarded) => is_bool(&guarded.pat),
+        _ => matches!(pattern, Pat::Lit(ExprLit { lit: Lit::Bool(_), .. })),
     }
 }
 

@@ -43,12 +43,12 @@ fn issue(hosts: &[String]) -> Result<Issued, rcgen::Error> {
     let mut ca = parameters(Vec::new())?;
     ca.distinguished_name.push(DnType::CommonName, "peat-gateway local cluster CA");
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    let ca_key = KeyPair::generate()?;
+    let ca_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let ca_pem = ca.self_signed(&ca_key)?.pem();
 
     let mut names = [&["localhost".to_owned()], hosts].concat();
     names.dedup();
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let certificate = parameters(names)?.signed_by(&key, &Issuer::new(ca, ca_key))?;
     Ok(Issued { ca: ca_pem, certificate: certificate.pem(), key: key.serialize_pem() })
 }

@@ -98,7 +98,7 @@ impl Namespace {
 
 /// Returns a TLS Secret in the form that Helm generates: a PrintableString for the CA's name, and a SEC 1 key.
 fn helm_secret(days_left: i64) -> Value {
-    let key = KeyPair::generate().expect("a key");
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
     let mut ca = CertificateParams::default();
     let name = "peat-gateway api authority".try_into().expect("printable");
     ca.distinguished_name.push(DnType::CommonName, DnValue::PrintableString(name));

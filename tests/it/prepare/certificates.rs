@@ -223,6 +223,18 @@ fn a_container_or_an_unsupported_signature_is_named() {
     }
 }
 
+/// The library's default curve has changed between two of its patch releases.
+#[test]
+fn generated_keys_are_p256() {
+    let home = Workstation::new();
+    home.prepare("--dir box a");
+    let files = "$(grep -rl 'BEGIN CERTIFICATE' box)";
+    let curves = format!(
+        "for file in {files}; do openssl x509 -noout -text -in $file; done | grep -o 'CURVE.*' | sort -u"
+    );
+    assert_eq!(home.shell(&curves), "CURVE: P-256\n");
+}
+
 #[test]
 fn a_renewal_remembers_that_a_ca_is_only_for_the_api() {
     let home = Workstation::new();

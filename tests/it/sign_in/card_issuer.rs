@@ -37,7 +37,7 @@ pub(super) struct CardIssuer {
 impl CardIssuer {
     /// Creates a CA whose server is down, and serves until the test's runtime shuts down.
     pub(super) async fn start() -> Self {
-        let key = KeyPair::generate().expect("a key");
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, NAME);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

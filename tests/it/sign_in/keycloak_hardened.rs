@@ -12,7 +12,9 @@ use crate::support::cluster::Cluster;
 pub(super) async fn run(keycloak: &Keycloak, cluster: &Cluster) {
     let api = cluster.api(0);
     let issuer = format!("{}/realms/gw", keycloak.url);
-    let key = rcgen::KeyPair::generate().expect("a key").serialize_pem();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+        .expect("a key")
+        .serialize_pem();
     let provider = json!({
         "idp_id": "signed", "issuer_url": issuer, "client_id": "signed", "client_auth": "private_key_jwt",
         "client_secret": key, "acr_values": ["1"], "max_age_s": 600, "provider_logout": true,

@@ -47,7 +47,7 @@ impl Ca {
     /// # Errors
     /// The system's random number generator fails.
     pub fn generate(purpose: Purpose) -> Result<(Self, Pair), Error> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let name = format!("peat-gateway {}-tls CA", purpose.name());
         let certificate = ca_parameters(&name)?.self_signed(&key)?;
         let files = Pair { certificate: certificate.pem(), key: key.serialize_pem() };
@@ -129,7 +129,7 @@ impl Ca {
         if purpose == Purpose::Peer {
             leaf.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
         }
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let draft = leaf.signed_by(&key, &Issuer::new(self.draft_parameters()?, &self.key))?;
         let certificate = self.sign_with_own_name(draft.der(), &[ISSUER_FIELD])?;
         Ok(Pair { certificate: der::pem("CERTIFICATE", &certificate), key: key.serialize_pem() })
