@@ -197,7 +197,12 @@ fn previous_build_and_this_one_list_each_others_problems() {
                 listed["cause"].to_string().contains("peer CA certificate expired"),
                 "{listed}"
             );
-            assert_eq!(listed["remedy"], "replace its files, which the node reloads");
+            let renewal =
+                if node == 1 { "" } else { "renew it with `peat-gateway prepare --from`, or " };
+            assert_eq!(
+                listed["remedy"],
+                format!("{renewal}replace its files, which the node reloads")
+            );
         }
     });
 }
