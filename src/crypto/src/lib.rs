@@ -4,6 +4,7 @@
 //!   feature       modules                                                  libraries of the standard build
 //!   (none)        sha256, checksum, mode                                   ring, sha2, blake3
 //!   secrets       aead, kdf, mac, cluster_token, constant_time, random     aes-gcm, hkdf, hmac, subtle, getrandom
+//!   ecdh          ecdh                                                     p256
 //!   ed25519       ed25519                                                  ed25519-dalek
 //!   signatures    signature, streamed_signature                            ring, rsa, p256, p384
 //!   tls           tls                                                      rustls with ring
@@ -21,6 +22,8 @@ pub mod checksum;
 pub mod cluster_token;
 #[cfg(feature = "secrets")]
 pub mod constant_time;
+#[cfg(feature = "ecdh")]
+pub mod ecdh;
 #[cfg(feature = "ed25519")]
 pub mod ed25519;
 #[cfg(feature = "fips")]

@@ -5,6 +5,8 @@
 
 #[cfg(feature = "secrets")]
 pub(crate) mod aead;
+#[cfg(feature = "ecdh")]
+pub(crate) mod ecdh;
 #[cfg(feature = "ed25519")]
 pub(crate) mod ed25519;
 #[cfg(feature = "secrets")]

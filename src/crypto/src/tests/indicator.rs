@@ -11,7 +11,7 @@ use super::signatures::{EXPONENT, HASHES, MESSAGE, streamed, vector};
 use crate::cluster_token::Token;
 use crate::signature::{Curve, RsaPadding, RsaSigner, verify_curve, verify_rsa};
 use crate::streamed_signature::{PublicKey, Scheme};
-use crate::{aead, ed25519, kdf, mac, mode, random, sha256, tls};
+use crate::{aead, ecdh, ed25519, kdf, mac, mode, random, sha256, tls};
 
 const KEY: [u8; 32] = [7; 32];
 
@@ -62,6 +62,15 @@ fn key_derivation_is_approved_even_if_the_format_has_no_salt() {
     }
     let (_, count) = count_approved(|| Token::new("token").prove(b"kind", &[]));
     assert_eq!(count, 2, "a derivation and an HMAC");
+}
+
+#[test]
+fn ecdh_with_a_stored_key_is_approved() {
+    let theirs = approved(ecdh::PrivateKey::generate).unwrap().public_key();
+    let ours = ecdh::PrivateKey::from_bytes(&KEY).unwrap();
+    let (secret, count) = count_approved(|| ours.agree(&theirs));
+    assert!(secret.is_some());
+    assert_eq!(count, 2, "the validation of their key, and the exchange");
 }
 
 #[test]

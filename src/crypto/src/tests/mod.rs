@@ -1,10 +1,13 @@
 //! Known-answer tests, which hold for any library behind the crate's functions.
 
+#[cfg(feature = "ecdh")]
+mod ecdh;
 #[cfg(feature = "ed25519")]
 mod ed25519;
 mod hashes;
 #[cfg(all(
     feature = "fips",
+    feature = "ecdh",
     feature = "ed25519",
     feature = "secrets",
     feature = "signatures",
