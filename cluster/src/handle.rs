@@ -202,6 +202,11 @@ impl Handle {
         self.parts.credentials.peer_certificate_expires()
     }
 
+    /// Identifies the peer certificate and the CAs that this node has loaded; `None` if it has no certificate.
+    pub fn peer_fingerprints(&self) -> Option<crate::PeerFingerprints> {
+        self.parts.credentials.peer_fingerprints()
+    }
+
     /// Replaces the cluster token for all subsequent calls. Returns `false` if the token is unchanged.
     pub fn replace_cluster_token(&self, token: &str) -> bool {
         self.parts.credentials.replace_cluster_token(token)

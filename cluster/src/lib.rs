@@ -86,4 +86,4 @@ pub use node::{Node, WriteCounts};
 pub use store::space::SpaceLevels;
 pub use store::tap::Tap;
 pub use store::tap_changes::{KeyDepth, Touched};
-pub use transport::tls::validate as validate_peer_tls;
+pub use transport::tls::{PeerFingerprints, validate as validate_peer_tls};

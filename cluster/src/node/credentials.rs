@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use crate::blocking::blocking;
 use crate::error::PeerTlsError;
-use crate::transport::tls::PeerCertificates;
+use crate::transport::tls::{PeerCertificates, PeerFingerprints};
 use crate::transport::token::TokenKey;
 
 /// The certificates and the token with which this node authenticates to other nodes.
@@ -23,6 +23,10 @@ impl Credentials {
 
     pub(crate) fn peer_certificate_expires(&self) -> Option<SystemTime> {
         self.certificates.as_ref().map(|certificates| certificates.expires())
+    }
+
+    pub(crate) fn peer_fingerprints(&self) -> Option<PeerFingerprints> {
+        self.certificates.as_ref().map(|certificates| certificates.fingerprints())
     }
 
     pub(crate) fn replace_cluster_token(&self, token: &str) -> bool {

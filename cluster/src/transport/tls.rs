@@ -54,7 +54,17 @@ struct Loaded {
     client: Arc<ClientConfig>,
     /// When this node's certificate expires.
     expires: SystemTime,
+    fingerprints: PeerFingerprints,
     content: [u8; sha256::DIGEST_BYTES],
+}
+
+/// The SHA-256 fingerprints of the certificates that a node has loaded, in hexadecimal.
+#[derive(Clone, Debug)]
+pub struct PeerFingerprints {
+    /// That of the node's own certificate.
+    pub certificate: String,
+    /// Those of the CAs that it trusts.
+    pub cas: Vec<String>,
 }
 
 /// Validates the peer certificate files without starting a node. `own_address` is the `host:port`
@@ -116,6 +126,10 @@ impl PeerCertificates {
     /// When this node's certificate expires.
     pub(crate) fn expires(&self) -> SystemTime {
         self.current().expires
+    }
+
+    pub(crate) fn fingerprints(&self) -> PeerFingerprints {
+        self.current().fingerprints.clone()
     }
 
     /// Runs the server side of the handshake. The peer must present a certificate from a trusted CA.
@@ -199,6 +213,12 @@ impl Contents {
         let chain = parse_certificates(&self.cert).map_err(|error| invalid(&files.cert, error))?;
         let key = parse_private_key(&self.key).map_err(|error| invalid(&files.key, error))?;
         let chain = leaf_first(chain, &key);
+        let fingerprint =
+            |certificate: &CertificateDer<'_>| hex::encode(sha256::digest(certificate));
+        let fingerprints = PeerFingerprints {
+            certificate: fingerprint(&chain[0]),
+            cas: authorities.iter().map(fingerprint).collect(),
+        };
         let mut roots = RootCertStore::empty();
         for authority in authorities {
             roots.add(authority).map_err(|error| unusable(&files.ca, error))?;
@@ -213,7 +233,7 @@ impl Contents {
             .map_err(|error| unusable(&files.key, error))?;
         let server = Arc::new(server);
         let client = Arc::new(client);
-        Ok((Loaded { server, client, expires, content: self.hash() }, checker))
+        Ok((Loaded { server, client, expires, fingerprints, content: self.hash() }, checker))
     }
 }
 

@@ -132,12 +132,15 @@ impl LocalQueryHandler {
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let unix_ms = |time: SystemTime| ms(time.duration_since(UNIX_EPOCH).unwrap_or_default());
         let health = self.handle.health();
+        let fingerprints = self.handle.peer_fingerprints();
         Vitals {
             uptime_ms: ms(self.started.elapsed()),
             disk_free_bytes: health.space.free_bytes,
             disk_total_bytes: health.space.total_bytes,
             clock_offset_ms: health.clock_offset_ms,
             peer_certificate_expires_at: self.handle.peer_certificate_expires().map(unix_ms),
+            peer_certificate_sha256: fingerprints.as_ref().map(|loaded| loaded.certificate.clone()),
+            peer_cas_sha256: fingerprints.map(|loaded| loaded.cas).unwrap_or_default(),
             api_certificate_expires_at: self
                 .certificate
                 .as_ref()

@@ -17,6 +17,12 @@ pub struct Vitals {
     pub clock_offset_ms: Option<i64>,
     /// Unix time in ms at which the node's peer TLS certificate expires; null if it has none.
     pub peer_certificate_expires_at: Option<u64>,
+    /// The SHA-256 fingerprint of the node's peer TLS certificate, in hexadecimal; null if it has none.
+    #[serde(default)]
+    pub peer_certificate_sha256: Option<String>,
+    /// The fingerprints of the CAs whose certificates the node accepts from its peers.
+    #[serde(default)]
+    pub peer_cas_sha256: Vec<String>,
     /// Unix time in ms at which the HTTP API's TLS certificate expires; null if it has none.
     pub api_certificate_expires_at: Option<u64>,
     /// The hash of the UI that the node serves.
