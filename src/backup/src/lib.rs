@@ -22,6 +22,7 @@ mod fetch;
 mod file_time;
 mod metrics;
 mod names;
+pub mod recovery;
 mod retention;
 mod save;
 mod share;
@@ -59,6 +60,7 @@ use file_time::unix_seconds;
 use metrics::Metrics;
 pub use peat_gateway_api_types::{BackupFailure, BackupFile, BackupStatus};
 pub use peat_gateway_host::private_file::{create, publish};
+use recovery::Capture;
 use retention::Retention;
 pub use save::WriteSnapshot;
 use save::{Job, Saved, newest};
@@ -103,6 +105,7 @@ pub fn start(
         directory: directory.clone(),
         bucket: BucketUrl::parse(directory).ok().flatten(),
         keyring,
+        capture: Capture::of(config),
         data_dir: config.gateway.data_dir.clone(),
         interval: Duration::from_secs(config.backup.interval_s),
         keep: usize::try_from(config.backup.keep).unwrap_or(usize::MAX),
@@ -131,6 +134,8 @@ struct Schedule {
     /// Set if `directory` is a URL.
     bucket: Option<BucketUrl>,
     keyring: Option<Keyring>,
+    /// Set if the node has a recovery key.
+    capture: Option<Capture>,
     data_dir: PathBuf,
     interval: Duration,
     keep: usize,
@@ -164,6 +169,10 @@ impl Schedule {
             }
             if !std::mem::replace(&mut is_listed, true) {
                 self.protect_earlier(cluster_id).await;
+                // A restart may have brought a key that the recovery log is about to need. A backup reports the failure.
+                if self.save_configuration().await.is_some() {
+                    self.control.request();
+                }
             }
             // Read before the view is taken, so that the snapshot contains every entry applied
             // before the request.
@@ -185,6 +194,7 @@ impl Schedule {
             }
             self.control.began();
             let began = Instant::now();
+            let unrecoverable = self.save_configuration().await;
             let saving = tokio::task::spawn_blocking(self.saver(job));
             let saved = saving.await.map_err(SaveError::Panicked).flatten();
             if self.shutdown.is_cancelled() {
@@ -199,7 +209,7 @@ impl Schedule {
                 format!("the snapshot was saved, but an old one couldn't be deleted: {cause}")
             });
             let failure = saved.as_ref().err().map(|error| chain(error));
-            self.control.finished(requests, failure.or(unpruned));
+            self.control.finished(requests, failure.or(unrecoverable).or(unpruned));
             let pause = match saved {
                 Ok(saved) => {
                     last_saved =
@@ -220,6 +230,24 @@ impl Schedule {
                 () = self.give_way(cluster_id) => {}
             }
         }
+    }
+
+    /// Saves the configuration for the recovery file, if there is one. Returns why that failed, which doesn't keep a
+    /// snapshot from being saved.
+    async fn save_configuration(&self) -> Option<String> {
+        let capture = self.capture.clone()?;
+        let control = Arc::clone(&self.control);
+        let directory = self.directory.clone();
+        let index = self.handle.local_view().applied_index();
+        let saving = tokio::task::spawn_blocking(move || {
+            control.check_disk().map_err(io::Error::other)?;
+            control.set_recovery_file(capture.save(&directory, index)?);
+            Ok(())
+        });
+        let cause = chain(&saving.await.map_err(io::Error::other).flatten().err()?);
+        self.metrics.failures.inc();
+        tracing::error!(cause, "could not save the configuration for the recovery file");
+        Some(format!("could not save the configuration for the recovery file: {cause}"))
     }
 
     /// Deletes old snapshots whenever the data needs their space between two backups. Never returns.

@@ -24,6 +24,8 @@ struct Progress {
     is_writing: bool,
     next_at: Option<u64>,
     failure: Option<BackupFailure>,
+    /// The ID of the recovery file for which the configuration was last saved.
+    recovery_file: Option<String>,
     /// This node's snapshots in a bucket as of its last success, ordered by index.
     uploaded: Option<Vec<BackupFile>>,
 }
@@ -90,6 +92,7 @@ impl BackupControl {
             saving: progress.is_writing || progress.is_requested(),
             next_at: progress.next_at,
             failure: progress.failure,
+            recovery_file: progress.recovery_file,
             snapshots: snapshots.into_iter().rev().take(LISTED_MAX).collect(),
         }
     }
@@ -114,6 +117,10 @@ impl BackupControl {
 
     pub(super) fn set_uploaded(&self, snapshots: Vec<BackupFile>) {
         self.progress.send_modify(|progress| progress.uploaded = Some(snapshots));
+    }
+
+    pub(super) fn set_recovery_file(&self, id: String) {
+        self.progress.send_modify(|progress| progress.recovery_file = Some(id));
     }
 
     pub(super) fn last_upload(&self) -> Option<SystemTime> {

@@ -62,8 +62,9 @@ components! {
         /// startup.
         reload_check_ms: u64 = "2000", "PEAT_RELOAD_CHECK_MS", "reload-check-ms";
         /// The only hosts and networks that organizations' providers, sinks and static peers may reach, such as
-        /// `public,idp.corp:443,*.mq.corp,acme=10.1.0.0/16`. Must be the same on all nodes. If set, it overrides
-        /// both `allow_private` settings. See [Outbound policy](../operations/outbound.md).
+        /// `public,idp.corp:443,*.mq.corp,acme=10.1.0.0/16`. If set, it must be the same on all nodes, and it
+        /// overrides the cluster's list (`cluster settings --outbound-allow`). Either list overrides both
+        /// `allow_private` settings. See [Outbound policy](../operations/outbound.md).
         outbound_allow: Vec<peat_gateway_net::allow_list::Entry> = "", "PEAT_OUTBOUND_ALLOW", "outbound-allow";
         /// Interval in seconds between signed audit log checkpoints. The leader's value applies.
         audit_checkpoint_interval_s: u64 = "3600", "PEAT_AUDIT_CHECKPOINT_INTERVAL_S", "audit-checkpoint-interval-s";
@@ -72,7 +73,8 @@ components! {
     /// Sign-in through identity providers, configured identically on all nodes.
     Identity in "identity" {
         /// URL at which browsers reach the gateway, such as `https://gateway.example.com`. Providers redirect
-        /// users back to it. Defaults to each node's own `gateway.http_advertise`.
+        /// users back to it. Defaults to the cluster's (`cluster settings --public-url`), or else to each node's own
+        /// `gateway.http_advertise`.
         public_url: Option<String> = "", "PEAT_PUBLIC_URL", "public-url";
         /// Allows organizations' providers to use loopback, link-local and private addresses, and to be reached
         /// through `https_proxy`. Always allowed for the platform's providers.
@@ -144,8 +146,8 @@ components! {
         /// unset, a single-node cluster generates a key in its data directory and logs a warning, and a node of a
         /// multi-node cluster fails to start.
         kek: Option<Kek> = "", "PEAT_KEK", "kek";
-        /// Previous key-encryption key, used to decrypt older secrets until all are rewrapped.
-        kek_previous: Option<Kek> = "", "PEAT_KEK_PREVIOUS", "kek-previous";
+        /// Previous key-encryption keys, one per line. They decrypt older backups, and secrets until all are rewrapped.
+        kek_previous: Vec<Kek> = "", "PEAT_KEK_PREVIOUS", "kek-previous";
         /// Also accepts secrets stored in plaintext, for migrating a cluster away from `plaintext`. While this is
         /// enabled, anyone with write access to the disks could inject such secrets.
         accept_plaintext: bool = "false", "PEAT_KEY_ACCEPT_PLAINTEXT", "key-accept-plaintext";
@@ -386,6 +388,9 @@ components! {
         /// Requires a directory in `dir` to be on a file system other than those of the data and of `/`. While it isn't, its disk
         /// counts as not mounted: backups fail, and an empty node creates no cluster.
         separate_disk: bool = "false", "PEAT_BACKUP_SEPARATE_DISK", "backup-separate-disk";
+        /// The file `recovery-key` that `prepare` writes. The node then saves its configuration file, the files that it
+        /// names and its keys beside the snapshots, so that only the recovery file can open them.
+        recovery_key: Option<PathBuf> = "", "PEAT_BACKUP_RECOVERY_KEY", "backup-recovery-key";
         /// Interval in seconds between snapshots.
         interval_s: u64 = "3600", "PEAT_BACKUP_INTERVAL_S", "backup-interval-s";
         /// Number of snapshots to retain. The oldest is deleted only after a newer one has been read back and verified.

@@ -82,6 +82,8 @@ pub struct Config {
     pub log: Log,
     /// Secret files that are reloaded when they change.
     pub secret_files: SecretFiles,
+    /// The configuration file, if there is one.
+    pub file: Option<PathBuf>,
 }
 
 /// The files that secrets were read from, kept for reloading.
@@ -126,9 +128,10 @@ impl Config {
         let variables = environment.variables();
         let mut given = RawConfig::new(environment);
         let variable = || variables.get("PEAT_CONFIG").map(|file| path::read(file));
-        match flags.config.clone().map(Ok).or_else(variable) {
-            Some(Ok(path)) => match environment.read_file(&path) {
-                Ok(text) => sources::read_file(&mut given, &path, &text),
+        let file = flags.config.clone().map(Ok).or_else(variable);
+        match &file {
+            Some(Ok(path)) => match environment.read_file(path) {
+                Ok(text) => sources::read_file(&mut given, path, &text),
                 Err(error) => {
                     given.problem(format!("could not read {}: {error}", path.display()));
                 }
@@ -179,6 +182,11 @@ impl Config {
         }
         if let Some(backup) = &backup {
             check::backup(&mut given, backup, gateway.as_ref(), keys.as_ref());
+            if backup.recovery_key.is_some() && file.is_none() {
+                given.problem(
+                    "backup.recovery_key: needs a configuration file; pass --config".into(),
+                );
+            }
         }
         if let Some(log) = &mut log {
             check::log(&mut given, log);
@@ -216,6 +224,7 @@ impl Config {
                     backup,
                     log,
                     secret_files,
+                    file: file.and_then(Result::ok),
                 };
                 config.fill_in(&environment.host_name());
                 Ok(config)

@@ -193,6 +193,20 @@ impl Value for Kek {
     }
 }
 
+impl Value for Vec<Kek> {
+    const KIND: Kind = Kind::Secret;
+    fn parse(text: &str) -> Result<Self, String> {
+        let keys = Secret::parse(text).map_err(|error| error.to_string())?;
+        keys.expose().lines().map(<Kek as Value>::parse).collect()
+    }
+    fn redacted(&self) -> Option<String> {
+        self.first()?.redacted()
+    }
+    fn absent() -> Option<Self> {
+        Some(Vec::new())
+    }
+}
+
 /// Replaces a secret in diagnostics.
 const REDACTED: &str = "[redacted]";
 

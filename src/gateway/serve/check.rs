@@ -22,6 +22,7 @@ pub fn check(config: &Config) -> Result<(), Problems> {
         http::check_tiles(config).map_err(|error| chain(&error)),
         peers.map_err(|reason| format!("could not use the peer certificates: {reason}")),
         keyring::check(config).map_err(|error| chain(&error)),
+        peat_gateway_backup::recovery::check(config).map_err(|error| chain(&error)),
         StatefulSet::of(&config.cluster).map(drop).map_err(|error| error.describe()),
     ]
     .into_iter()

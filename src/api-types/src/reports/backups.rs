@@ -18,6 +18,9 @@ pub struct BackupStatus {
     pub next_at: Option<u64>,
     /// Why the last attempt failed; null after a success.
     pub failure: Option<BackupFailure>,
+    /// The ID of the recovery file for which the node last saved its configuration; null if it hasn't since it started.
+    #[serde(default)]
+    pub recovery_file: Option<String>,
     /// The node's snapshots, newest first; at most 100.
     pub snapshots: Vec<BackupFile>,
 }
