@@ -131,6 +131,7 @@ fn from_header(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError>
         state_hash: hash.digest(),
         command_version: None,
         seal_domain: None,
+        key_check: Vec::new(),
         origin: None,
         clock_ms: 0,
         rows: header.rows,
@@ -147,6 +148,7 @@ fn record(found: &mut Inspection, key: &[u8], value: &[u8]) -> Result<(), StoreE
         let settings: ClusterSettings = codec::decode_exact(value).map_err(wrong)?;
         found.command_version = Some(settings.version);
         found.seal_domain = Some(settings.seal_domain);
+        found.key_check = settings.key_check;
         if settings.version > peat_gateway_state::VERSION {
             return Err(StoreError::Snapshot(format!(
                 "its cluster uses command version {}, but this version of peat-gateway supports \

@@ -80,6 +80,8 @@ pub struct Inspection {
     pub command_version: Option<u16>,
     /// Cryptographically bound to every encrypted secret. A restore preserves it.
     pub seal_domain: Option<[u8; 16]>,
+    /// The cluster's key check, which only its active key decrypts. Empty if the cluster was not yet initialized.
+    pub key_check: Vec<u8>,
     /// Where the state came from, if its cluster was itself created by a restore.
     pub origin: Option<ClusterOrigin>,
     /// The cluster's clock as of `applied_index`, in Unix ms.

@@ -187,7 +187,7 @@ pub(crate) fn client_builder(urls: &[String], tls: rustls::ClientConfig) -> Resu
 }
 
 /// Returns the URL of the node on this machine that listens on `bind`.
-fn local_url(bind: Option<&str>, uses_tls: bool) -> String {
+pub(crate) fn local_url(bind: Option<&str>, uses_tls: bool) -> String {
     let address =
         bind.and_then(|bind| peat_gateway_config::addresses::bind_address(unquoted(bind)).ok());
     let mut address = address.unwrap_or(DEFAULT_BIND);

@@ -1,15 +1,23 @@
 //! Lets the commands that run offline on a server use its node's configuration.
 
-use std::fs;
+use std::env;
+use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use clap::Args;
 use peat_gateway_config::{Config, Environment as _, Flags, Process, path_argument};
+use peat_gateway_keys::Keyring;
 use rustix::process::geteuid;
 
 use crate::{Exit, Failure};
 
+/// The packaged service's configuration and secrets.
+pub(crate) const ETC: &str = "/etc/peat-gateway";
+/// The file in [`ETC`] with the credentials for AWS.
+pub(crate) const AWS_CREDENTIALS: &str = "aws-credentials";
 /// The file that the packaged service reads.
 const PACKAGED: &str = "/etc/peat-gateway/config.toml";
 
@@ -19,6 +27,9 @@ pub struct Installed {
     /// The node's configuration, which has the keys and the default paths [default: PEAT_CONFIG, or the package's]
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     config: Option<PathBuf>,
+    /// AWS credentials file with a default profile, for a bucket or KMS [default: as for the AWS CLI, or the installed one]
+    #[arg(long, value_name = "FILE", value_parser = path_argument())]
+    pub(crate) aws_credentials: Option<PathBuf>,
 }
 
 /// The snapshot that an offline command reads.
@@ -29,6 +40,49 @@ pub struct SnapshotSource<'c> {
     pub data_dir: Option<PathBuf>,
     /// Where the keys are configured.
     pub installed: &'c Installed,
+    /// Set if a recovery file has supplied the configuration instead.
+    pub recovered: Option<RecoveredKeys<'c>>,
+}
+
+/// The keys that a recovery file has opened.
+pub struct RecoveredKeys<'c> {
+    /// A node's configuration.
+    pub config: Config,
+    /// The binary, which knows the key providers, stores the configured keys here.
+    pub keyring: &'c mut Option<Keyring>,
+}
+
+/// Makes the process use a credentials file: the given one or, if there are no other credentials, the installed one.
+///
+/// The AWS SDK takes the path only from a variable, which can't be set safely, so this starts the command again.
+///
+/// # Errors
+/// That failed.
+pub(crate) fn use_aws_credentials(given: Option<&Path>) -> Result<(), Failure> {
+    const VARIABLE: &str = "AWS_SHARED_CREDENTIALS_FILE";
+    const OTHERS: [&str; 4] =
+        ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_PROFILE"];
+    let variables = Process.variables();
+    let has_profile = |home: &String| Path::new(home).join(".aws").exists();
+    let has_others = OTHERS.iter().chain(&[VARIABLE]).any(|name| variables.contains_key(*name))
+        || variables.get("HOME").is_some_and(has_profile);
+    let installed = Path::new(ETC).join(AWS_CREDENTIALS);
+    let file = match given {
+        Some(file) => file,
+        None if !has_others && File::open(&installed).is_ok() => &installed,
+        None => return Ok(()),
+    };
+    if env::var_os(VARIABLE).is_some_and(|current| current == file) {
+        return Ok(());
+    }
+    File::open(file).map_err(|error| {
+        Failure::new(Exit::Failed, format!("could not read {}: {error}", file.display()))
+    })?;
+    let mut again = Command::new(env::current_exe()?);
+    for name in OTHERS {
+        again.env_remove(name);
+    }
+    Err(again.args(env::args_os().skip(1)).env(VARIABLE, file).exec().into())
 }
 
 impl Installed {

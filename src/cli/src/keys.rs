@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{KeysView, NodeKeysView, RewrapOrder, RewrapView};
-use peat_gateway_client::{Request, requests};
+use peat_gateway_client::{Client, Request, requests};
 use peat_gateway_cluster::backup::Progress;
 use peat_gateway_config::Process;
 use serde_json::Value;
@@ -13,6 +13,9 @@ use super::output::{Column, Format};
 use super::progress::ProgressMeter;
 use super::words::counted;
 use super::{Connection, Context, Exit, Failure, output, wait};
+
+/// Number of secrets that a rewrap processes per second, unless the operator chooses.
+pub(crate) const DEFAULT_RATE: u32 = 100;
 
 /// Arguments of `keys`.
 #[derive(Args, Debug)]
@@ -37,7 +40,7 @@ enum Verb {
 #[derive(Args, Debug)]
 struct RewrapOptions {
     /// Maximum number of secrets to process per second
-    #[arg(long, value_name = "N", default_value_t = 100)]
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_RATE)]
     rate: u32,
     /// Return immediately; `keys status` shows the progress
     #[arg(long)]
@@ -155,7 +158,7 @@ async fn start(
     let rewrap = if options.no_wait {
         started.into_json()
     } else {
-        finished(context, &started.decode()?).await?
+        finished(&context.client, &started.decode()?).await?
     };
     context.print_record(REWRAP, &rewrap)?;
     match field!(RewrapView: failed).decode(&rewrap) {
@@ -171,11 +174,11 @@ async fn start(
 }
 
 /// Waits for a rewrap to finish, across leader changes, and returns its JSON.
-async fn finished(context: &Context, started: &RewrapView) -> Result<Value, Failure> {
+pub(crate) async fn finished(client: &Client, started: &RewrapView) -> Result<Value, Failure> {
     let mut meter = ProgressMeter::new("rewrapping");
     let mut latest = Value::Null;
     wait::indefinitely(async || {
-        let keys = context.client.send(requests::get_keys()).await?;
+        let keys = client.send(requests::get_keys()).await?;
         let is_ours =
             |rewrap: &RewrapView| rewrap.began_at == started.began_at && rewrap.key == started.key;
         let Some(rewrap) = keys.decode()?.rewrap.filter(is_ours) else {

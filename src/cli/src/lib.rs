@@ -265,7 +265,7 @@ pub fn run(command: Command) -> Result<(), Failure> {
         Command::Ready(connection) => on_this_thread(ready::run(connection))?,
         Command::Keys(arguments) => on_this_thread(keys::run(arguments))?,
         Command::MigrateKeys(arguments) => on_this_thread(keys::migrate(arguments))?,
-        Command::Snapshot(arguments) => on_this_thread(snapshot::run(arguments))?,
+        Command::Snapshot(arguments) => snapshot::run(arguments),
     }
 }
 

@@ -7,7 +7,7 @@ use peat_gateway_cluster::backup::{self, Backup, Inspection, RecoverOptions, Rec
 use peat_gateway_config::path_argument;
 use serde_json::{Value, json};
 
-use super::installed::{Installed, SnapshotSource};
+use super::installed::{Installed, SnapshotSource, use_aws_credentials};
 use super::output::{Column, Format};
 use super::progress::ProgressMeter;
 use super::snapshot::{operator, render_inspection, render_outcome};
@@ -43,9 +43,10 @@ impl Arguments {
     /// Returns the snapshot to read, and the data directory if it exists, because a recovery never creates one.
     pub(super) fn snapshot_source(&mut self) -> Result<Option<SnapshotSource<'_>>, Failure> {
         let Some(location) = &mut self.from_snapshot else { return Ok(None) };
+        use_aws_credentials(self.installed.aws_credentials.as_deref())?;
         let data_dir =
             Some(self.installed.data_dir(self.data_dir.as_deref())?).filter(|path| path.is_dir());
-        Ok(Some(SnapshotSource { location, data_dir, installed: &self.installed }))
+        Ok(Some(SnapshotSource { location, data_dir, installed: &self.installed, recovered: None }))
     }
 }
 
@@ -238,6 +239,7 @@ mod tests {
             state_hash: Hash32([7; 32]),
             command_version: None,
             seal_domain: None,
+            key_check: Vec::new(),
             origin: None,
             clock_ms: 0,
             rows: 0,

@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{MemberBackups, MemberVitals};
-use peat_gateway_client::requests;
+use peat_gateway_client::{Client, Response, requests};
 
 use super::fields::{columns, items};
 use super::output::Column;
@@ -25,6 +25,7 @@ const BACKUPS: &[Column] = columns! { MemberBackups:
     ("INDEX", backups?.snapshots[0].index),
     ("BYTES", backups?.snapshots[0].bytes),
     ("NEXT", backups?.next_at),
+    ("RECOVERY FILE", backups?.recovery_file),
     ("FAILURE", backups?.failure?.reason),
     ("PROBLEM", (member).problem),
 };
@@ -39,24 +40,32 @@ pub(super) async fn backups(context: &Context, now: bool) -> Result<(), Failure>
     if !now {
         return context.list(requests::list_backups(), BACKUPS).await;
     }
-    let mut response = context.client.send(requests::back_up_now()).await?;
+    let (response, outcome) = back_up_now(&context.client).await?;
+    context.print_rows(BACKUPS, items(response.json()))?;
+    outcome
+}
+
+/// Has the nodes save a backup. Returns their status afterward, and whether all have succeeded.
+pub(crate) async fn back_up_now(
+    client: &Client,
+) -> Result<(Response<Vec<MemberBackups>>, Result<(), Failure>), Failure> {
+    let mut response = client.send(requests::back_up_now()).await?;
     let mut nodes = response.decode()?;
     let not_started = first_failure(&nodes, member_problem);
     let is_saving =
         |node: &MemberBackups| node.backups.as_ref().is_some_and(|backups| backups.saving);
     wait::indefinitely(async || {
         if nodes.iter().any(is_saving) {
-            response = context.client.list(requests::list_backups()).await?;
+            response = client.list(requests::list_backups()).await?;
             nodes = response.decode()?;
         }
         Ok(!nodes.iter().any(is_saving))
     })
     .await?;
-    context.print_rows(BACKUPS, items(response.json()))?;
-    not_started
+    let failure = not_started
         .or_else(|| first_failure(&nodes, member_problem))
-        .or_else(|| first_failure(&nodes, backup_failure))
-        .map_or(Ok(()), Err)
+        .or_else(|| first_failure(&nodes, backup_failure));
+    Ok((response, failure.map_or(Ok(()), Err)))
 }
 
 fn member_problem(node: &MemberBackups) -> Option<&str> {

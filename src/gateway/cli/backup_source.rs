@@ -17,11 +17,16 @@ const FOLDER: &str = "decrypted.tmp";
 
 /// Makes the command read a snapshot file. If that had to be decrypted, it exists until the result is dropped.
 pub(super) fn resolve(command: &mut Command) -> Result<Option<Decrypted>, Failure> {
-    let Some(SnapshotSource { location: source, data_dir, installed }) =
+    let Some(SnapshotSource { location: source, data_dir, installed, recovered }) =
         command.snapshot_source()?
     else {
         return Ok(None);
     };
+    let mut config = None;
+    if let Some(recovered) = recovered {
+        *recovered.keyring = keyring::configured(&recovered.config)?;
+        config = Some(recovered.config);
+    }
     if source.is_dir() {
         *source = newest_in(source).map_err(|error| unreadable(source, &error))?;
         eprintln!("chose {}", source.display());
@@ -29,9 +34,12 @@ pub(super) fn resolve(command: &mut Command) -> Result<Option<Decrypted>, Failur
     let found =
         Encrypted::find(source).map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
     let Some(backup) = found else { return Ok(None) };
-    let config = installed.load(|config| !matches!(keyring::configured(config), Ok(None)))?;
+    let config = match config {
+        Some(config) => config,
+        None => installed.load(|config| !matches!(keyring::configured(config), Ok(None)))?,
+    };
     let keyring = keyring::configured(&config)?.ok_or_else(|| {
-        let remedy = "the backup is encrypted; pass the old cluster's --config, or set its PEAT_KEK_FILE, PEAT_VAULT_ADDR or PEAT_KMS_KEY_ARN";
+        let remedy = "the backup is encrypted; pass --recovery-file or the old cluster's --config, or set its PEAT_KEK_FILE, PEAT_VAULT_ADDR or PEAT_KMS_KEY_ARN";
         Failure::new(Exit::Configuration, remedy)
     })?;
     let folder = match data_dir {

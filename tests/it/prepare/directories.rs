@@ -22,7 +22,10 @@ fn every_kind_of_host_gets_a_valid_node_with_the_shared_secrets_and_its_own_keys
     command.args([" GW-1.Example.com. ", "192.0.2.2,", "[FD00:0::3]"]);
     let output = finish(command);
     assert_eq!((output.code, output.stderr.as_str()), (0, ""), "{output:?}");
-    assert!(output.stdout.contains("Keep a copy of sites/north outside the site"), "{output:?}");
+    assert!(
+        output.stdout.contains("Keep a copy of sites/north/recovery-file outside the site"),
+        "{output:?}"
+    );
     let peers = list(&["gw-1.example.com:7400", "192.0.2.2:7400", "[fd00::3]:7400"]);
     for (name, check) in [
         ("gw-1.example.com", "-verify_hostname gw-1.example.com"),
@@ -49,7 +52,7 @@ fn every_kind_of_host_gets_a_valid_node_with_the_shared_secrets_and_its_own_keys
         "cd sites/north; sha256sum kek *-token *.key nodes/*/*.key | cut -c-64 | sort -u | wc -l";
     assert_eq!(home.shell(distinct).trim(), "11");
     assert_eq!(
-        home.shell("find sites/north config/* -perm /077; find sites/north/nodes -name '*-ca.key'"),
+        home.shell("find sites/north config/* -perm /077; find sites/north/nodes -name '*-ca.key' -o -name recovery-file"),
         ""
     );
     let context = &finish(home.command("context list -o json")).json()[0];
@@ -213,4 +216,41 @@ fn a_bucket_gets_its_credentials_and_no_writable_path() {
         ),
         "{unit}"
     );
+}
+
+#[test]
+fn changes_in_place_keep_every_choice_and_leave_nothing_behind() {
+    let home = Workstation::new();
+    home.prepare(
+        "--dir site a --no-context --api-port 443 --backup-dir /srv/b --backup-on-same-disk",
+    );
+    home.shell("mkdir site/notes; echo kept > site/notes/plan; mv site/recovery-file away; ln -s site link");
+    let config = home.config("site/nodes/a");
+    let recovery_key = home.read("site/recovery-key");
+    let mut retired = String::new();
+    for options in ["b c", "--new-key", "", "--without c d", "--new-key"] {
+        let key = home.read("site/kek");
+        let output = home.prepare(&format!("--from link/ {options}"));
+        assert!(!output.stdout.contains("recovery-file"), "{output:?}");
+        assert_eq!(output.stdout.contains("keys rotate"), options == "--new-key");
+        if options == "--new-key" {
+            retired = key + &retired;
+        }
+        assert_eq!(home.shell("ls -A; cat site/notes/plan"), "away\nlink\nsite\nkept\n");
+        assert_eq!(home.read("site/nodes/b/recovery-key"), recovery_key);
+        for section in ["gateway", "backup"] {
+            assert_eq!(home.config("site/nodes/a")[section], config[section]);
+        }
+        home.check_node("site/nodes/b");
+    }
+    assert_eq!(home.shell("ls site/nodes"), "a\nb\nd\n");
+    assert_eq!(home.read("site/nodes/d/kek-previous"), retired);
+    assert!(!retired.contains(&home.read("site/nodes/d/kek")));
+
+    // Saving the context is the last step.
+    home.shell("touch config");
+    home.rejects("--from site --new-key --context site", 1, "nothing was prepared");
+    let lock = fs::File::open(home.path("site")).unwrap();
+    lock.lock().unwrap();
+    home.rejects("--from site --new-key", 4, "another `prepare`");
 }

@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use peat_gateway_api_types::query::PersonQuery;
 use peat_gateway_api_types::{
     OffboardingBody, OffboardingView, ScimTokenBody, ScimTrust, ScimTrustPatch, ScimView,
-    TokenView, UnmatchedPerson,
+    SubjectKind, TokenView, UnmatchedPerson,
 };
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
@@ -129,6 +129,7 @@ pub(crate) async fn offboard(
     person.provider = provider.clone();
     person.name = name.clone();
     let listed = context.client.send(requests::list_created_tokens().query(&person)).await;
+    let may_hold_secrets = may_administer_platform(&context, &provider, &name).await;
     let request = requests::offboard_person(&OffboardingBody { provider, name });
     let mut revoked = context.client.send(request).await?.into_json();
     let mut tokens = match listed {
@@ -162,7 +163,28 @@ pub(crate) async fn offboard(
         Format::Json => revoked["enrollment_tokens"] = tokens.into(),
     }
     output::write(&(context.record(REVOKED, &revoked) + &table))?;
+    if may_hold_secrets {
+        eprintln!(
+            "warning: if this user ever had the admin token, the prepared directory, the recovery file or root on a node, \
+             replace the cluster's secrets with `peat-gateway prepare --from DIR --replace-secrets`"
+        );
+    }
     result
+}
+
+/// Whether the user has a role for the whole platform, or may have one through a group. The gateway can't know who has
+/// copied its secrets, but these are the people who usually could.
+async fn may_administer_platform(context: &Context, provider: &str, name: &str) -> bool {
+    let listed = context.client.list(requests::list_bindings()).await;
+    // A caller who can't list the platform's roles can't offboard its administrators either.
+    let bindings = listed.and_then(|response| response.decode()).unwrap_or_default();
+    bindings.iter().filter(|binding| binding.grant.org_id.is_none()).any(|binding| {
+        let subject = &binding.subject;
+        subject.provider == provider
+            && (subject.kind != SubjectKind::Person
+                || name.starts_with("sub:")
+                || subject.name.eq_ignore_ascii_case(name))
+    })
 }
 
 async fn revoke_tokens(context: &Context, tokens: &mut [Value]) -> Result<(), Failure> {

@@ -18,6 +18,7 @@ use peat_gateway_config::{Environment, Process};
 use serde_json::json;
 
 use super::output::Column;
+use super::saved_contexts::Contexts;
 use super::stored_sessions::StoredSessions;
 use super::{Connection, Exit, Failure, confirm, exit_of, security};
 
@@ -97,7 +98,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     {
         print_instruction(&format!("Commands use this session only while {name} is not set."));
     }
-    if context.has_saved_token {
+    if context.has_saved_token && !remove_admin_token(&client).await? {
         print_instruction(
             "Commands use the context's token instead of this session; create a context without one.",
         );
@@ -106,6 +107,34 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         COLUMNS,
         &json!({"name": name, "provider": provider, "expires_at": expires_at}),
     )
+}
+
+/// Removes the admin token from this cluster's contexts, where it would take precedence over the session. Every node has
+/// a copy, unlike an API token. Returns whether no context of the cluster has a token anymore.
+async fn remove_admin_token(client: &Client) -> Result<bool, Failure> {
+    let urls = Vec::from_iter(client.urls().iter().map(ToString::to_string));
+    let mut all = Contexts::read(&Process)?;
+    let mut has_token = false;
+    let mut removed_from = Vec::new();
+    for (name, saved) in all.contexts.iter_mut().filter(|(_, saved)| saved.covers(&urls)) {
+        let Some(token) = &saved.token else { continue };
+        let session = client.clone().with_token(Some(token)).call(requests::get_session()).await;
+        if session.is_ok_and(|session| session.holder.method == "admin_token") {
+            saved.token = None;
+            removed_from.push(name.clone());
+        } else {
+            has_token = true;
+        }
+    }
+    if !removed_from.is_empty() {
+        all.write(&Process)?;
+    }
+    for name in removed_from {
+        print_instruction(&format!(
+            "The context {name} now uses your session instead of the admin token. In an emergency, pass --token-file."
+        ));
+    }
+    Ok(!has_token)
 }
 
 /// Revokes the stored session. If the gateway is unreachable, the session is kept so that it can be revoked later.

@@ -24,7 +24,7 @@ const HEADING: &str = "Existing CA or certificates";
 pub(super) const API_LIFETIME: Duration = Duration::days(824);
 
 /// The options that supply a CA or certificates.
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 pub(super) struct Options {
     /// File with the certificate of the CA for the HTTP API, and any intermediates; by default, one is generated
     #[arg(long, help_heading = HEADING, value_name = "FILE", value_parser = path_argument())]
@@ -281,7 +281,7 @@ impl<'a> Source<'a> {
             }
             pki::Error::Untrusted if is_peer && self.previous.is_some() => {
                 "; the running nodes trust only peer-ca.pem. Pass --api-only, or first rotate the CA as in \
-                 docs/operations/certificates.md"
+                 docs/reference/by-hand/certificates.md"
             }
             _ => "",
         };
@@ -296,12 +296,12 @@ pub(super) fn bundle_name(purpose: Purpose) -> String {
 }
 
 /// Returns the name of the file with a generated CA's key.
-fn ca_key_name(purpose: Purpose) -> String {
+pub(super) fn ca_key_name(purpose: Purpose) -> String {
     format!("{}-ca.key", purpose.name())
 }
 
 /// Returns the names of a node's certificate and key.
-fn file_names(purpose: Purpose) -> (String, String) {
+pub(super) fn file_names(purpose: Purpose) -> (String, String) {
     (format!("{}.pem", purpose.name()), format!("{}.key", purpose.name()))
 }
 

@@ -1,6 +1,7 @@
 //! The operator's context for a prepared cluster.
 
 use std::fs::DirBuilder;
+use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 
 use peat_gateway_config::Process;
@@ -8,11 +9,12 @@ use peat_gateway_crypto::sha256;
 use peat_gateway_host::private_file;
 
 use super::certificates::bundle_name;
-use super::directory::Directory;
-use super::{ADMIN_TOKEN, node, rejected};
+use super::directory::{ADMIN_TOKEN, Directory};
+use super::{node, rejected};
 use crate::connection_text::parse_token;
 use crate::pki::Purpose;
 use crate::saved_contexts::{self, Contexts};
+use crate::stored_sessions::StoredSessions;
 use crate::{Exit, Failure};
 
 /// Returns the saved contexts, unless the name belongs to another cluster's.
@@ -25,7 +27,12 @@ pub(super) fn read(new: &Directory, previous: Option<&Directory>) -> Result<Cont
         let saved = existing.token.as_deref();
         tokens.is_some_and(|tokens| tokens.lines().any(|token| Some(token.trim()) == saved))
     };
-    if has_token(new) || previous.is_some_and(has_token) {
+    // `login` has removed the token from such a context.
+    let has_node = |directory: &Directory| {
+        existing.token.is_none()
+            && node::urls(&directory.manifest).into_iter().any(|url| existing.covers(&[url]))
+    };
+    if [new].into_iter().chain(previous).any(|one| has_token(one) || has_node(one)) {
         return Ok(all);
     }
     Err(rejected(format!(
@@ -50,9 +57,23 @@ pub(super) fn save(mut all: Contexts, new: &Directory) -> Result<(), Failure> {
         all.current = Some(name.clone());
     }
     let token = parse_token(&String::from_utf8_lossy(&new.files[ADMIN_TOKEN]))?;
+    let uses_sessions = all.contexts.get(name).is_some_and(|existing| existing.token.is_none());
     let context = all.contexts.entry(name.clone()).or_default();
-    context.urls = new.manifest.nodes.iter().map(|host| node::url(host, &new.manifest)).collect();
-    context.token = Some(token.expose().to_owned());
+    let urls = node::urls(&new.manifest);
+    if uses_sessions {
+        extend_session(&context.urls, &urls)?;
+    } else {
+        context.token = Some(token.expose().to_owned());
+    }
+    context.urls = urls;
     context.ca = Some(ca);
     all.write(&Process)
+}
+
+/// Keeps the operator signed in when nodes are added.
+fn extend_session(previous: &[String], new: &[String]) -> io::Result<()> {
+    let parse = |urls: &[String]| Vec::from_iter(urls.iter().filter_map(|url| url.parse().ok()));
+    let sessions = StoredSessions::read(&Process);
+    let Some(token) = sessions.token(&parse(previous)) else { return Ok(()) };
+    sessions.insert(&parse(new), token.expose())
 }

@@ -1,29 +1,37 @@
-//! A prepared directory. It appears complete or not at all, and is never changed afterward.
+//! The content of a prepared directory.
 //!
 //! ```text
 //!   cluster.toml                     the Manifest
 //!   kek, admin-token, cluster-token  the shared secrets
+//!   kek-previous                     the retired keys, if there are any
+//!   recovery-file, recovery-key      the operator's half, and the nodes'
 //!   peer-ca.pem, api-ca.pem          the trusted CAs
 //!   peer-ca.key, api-ca.key          only if the CA was generated; no node gets them
+//!   replacement-*                    only while the secrets are being replaced
 //!   nodes/NAME/                      what one node needs
 //! ```
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File};
-use std::io::{self, Write as _};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
-use peat_gateway_host::private_file;
+use peat_gateway_host::saved_text::trim;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use super::host::Host;
 use super::{invalid, rejected};
-use crate::{Exit, Failure, pki};
+use crate::{Exit, Failure};
 
-const MANIFEST: &str = "cluster.toml";
+pub(super) const MANIFEST: &str = "cluster.toml";
+pub(super) const KEK: &str = "kek";
+pub(super) const KEK_PREVIOUS: &str = "kek-previous";
+pub(super) const ADMIN_TOKEN: &str = "admin-token";
+pub(super) const CLUSTER_TOKEN: &str = "cluster-token";
+pub(super) const RECOVERY_FILE: &str = "recovery-file";
+pub(super) const RECOVERY_KEY: &str = "recovery-key";
+pub(super) const REPLACEMENT_PREFIX: &str = "replacement-";
 const DEFAULT_API_PORT: u16 = 8080;
 pub(super) const NODES: &str = "nodes";
 
@@ -43,11 +51,40 @@ pub(super) struct Manifest {
     /// Whether the operator's CA and certificates are only for the API.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) api_only: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) no_context: bool,
+    /// Set while the secrets are being replaced.
+    pub(super) replacement: Option<Replacement>,
+}
+
+/// The step of `--replace-secrets` that the directory has, and that the nodes may not have loaded yet.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Replacement {
+    pub(super) step: Step,
+    /// Unix time in ms, by the operator's clock.
+    pub(super) prepared_at: u64,
+}
+
+/// Nodes that are one step apart accept each other, and the same clients.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Step {
+    /// The nodes also accept the new CAs and admin token, and use the new cluster token and recovery key.
+    Trust,
+    /// The nodes present certificates from the new CAs.
+    Switch,
+    /// The nodes no longer accept the old CAs and admin token, and have the new key.
+    Retire,
 }
 
 impl Manifest {
     pub(super) fn api_port(&self) -> u16 {
         self.api_port.unwrap_or(DEFAULT_API_PORT)
+    }
+
+    pub(super) fn to_file(&self) -> Content {
+        content(toml::to_string(self).expect("TOML can represent a manifest"))
     }
 }
 
@@ -100,62 +137,40 @@ impl Directory {
         Ok(content.clone())
     }
 
-    /// Writes everything under a hidden name, and renames it. The rename fails if the path has any content, so
-    /// concurrent runs can't mix their secrets. Unless `then` succeeds too, the directory is removed again.
-    pub(super) fn publish(
-        &self,
-        then: impl FnOnce() -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
-        let failed = |error: io::Error| {
-            Failure::new(Exit::Failed, format!("could not write {}: {error}", self.path.display()))
-        };
-        let parent = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let parent = parent.unwrap_or_else(|| Path::new("."));
-        fs::create_dir_all(parent).map_err(failed)?;
-        let suffix = pki::random_secret().map_err(|error| failed(io::Error::other(error)))?;
-        let unfinished = parent.join(format!(".peat-unfinished-{suffix:.16}"));
-        let renamed = self.write(&unfinished).and_then(|()| fs::rename(&unfinished, &self.path));
-        let mut outcome = renamed.map_err(failed);
-        if outcome.is_ok() {
-            outcome = sync(parent).map_err(failed).and_then(|()| then());
-            if outcome.is_err() {
-                drop(fs::rename(&self.path, &unfinished));
-            }
-        }
-        // Nothing reads a leftover, and after a success there is none.
-        drop(fs::remove_dir_all(&unfinished));
-        outcome
+    /// Returns the first node that has files. In a recovered directory, some may have none.
+    pub(super) fn first_node(&self) -> &Host {
+        let first = self.manifest.nodes.iter().find(|host| self.nodes.contains_key(host));
+        first.expect("a directory has a node")
     }
 
-    fn write(&self, root: &Path) -> io::Result<()> {
-        for (host, files) in &self.nodes {
-            write_files(&node_path(root, host), files)?;
+    /// Sets a file of which every node has a copy.
+    pub(super) fn share(&mut self, name: &str, file: &Content) {
+        self.files.insert(name.to_owned(), file.clone());
+        self.give_to_nodes(name, file);
+    }
+
+    pub(super) fn give_to_nodes(&mut self, name: &str, file: &Content) {
+        for files in self.nodes.values_mut() {
+            files.insert(name.to_owned(), file.clone());
         }
-        sync(&root.join(NODES))?;
-        write_files(root, &self.files)?;
-        // The manifest comes last, so that `--from` rejects what a killed run has left.
-        let manifest = toml::to_string(&self.manifest).map_err(io::Error::other)?;
-        write_files(root, &Files::from([(MANIFEST.to_owned(), content(manifest))]))
+    }
+
+    /// Whether both directories have the same file, or neither has it.
+    pub(super) fn has_same(&self, other: &Self, name: &str) -> bool {
+        let lines_in = |one: &Self| one.files.get(name).map(|file| Vec::from_iter(lines(file)));
+        lines_in(self) == lines_in(other)
     }
 }
 
-/// Fails unless a new directory can take this path.
-pub(super) fn check_unused(path: &Path) -> Result<(), Failure> {
-    let shown = path.display();
-    if path.file_name().is_none() {
-        return Err(invalid(format!("--dir {shown} must end with the name of a new directory")));
-    }
-    let is_empty = |mut entries: fs::ReadDir| entries.next().is_none();
-    let Ok(found) = path.symlink_metadata() else { return Ok(()) };
-    if found.is_dir() && fs::read_dir(path).is_ok_and(is_empty) {
-        return Ok(());
-    }
-    let advice = if path.join(MANIFEST).exists() {
-        format!("to add nodes or renew certificates, pass --from {shown} and a new --dir")
-    } else {
-        "choose a new --dir".to_owned()
-    };
-    Err(rejected(format!("{shown} already exists, and is never overwritten; {advice}")))
+/// Returns the keys or tokens in a file.
+pub(super) fn lines(file: &Content) -> impl Iterator<Item = Zeroizing<String>> + use<> {
+    let text = Zeroizing::new(String::from_utf8_lossy(file).into_owned());
+    let lines = text.lines().map(trim).filter(|line| !line.is_empty());
+    Vec::from_iter(lines.map(|line| Zeroizing::new(line.to_owned()))).into_iter()
+}
+
+pub(super) fn from_lines(lines: &[Zeroizing<String>]) -> Content {
+    content(Vec::from_iter(lines.iter().flat_map(|line| line.bytes().chain(*b"\n"))))
 }
 
 pub(super) fn node_path(root: &Path, host: &Host) -> PathBuf {
@@ -188,18 +203,4 @@ fn read_files(directory: &Path) -> Result<Files, Failure> {
 
 fn unreadable(path: &Path, error: &io::Error) -> Failure {
     Failure::new(Exit::Failed, format!("could not read {}: {error}", path.display()))
-}
-
-fn write_files(directory: &Path, files: &Files) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    for (name, content) in files {
-        let mut file = private_file::create(&directory.join(name))?;
-        file.write_all(content)?;
-        file.sync_all()?;
-    }
-    sync(directory)
-}
-
-fn sync(directory: &Path) -> io::Result<()> {
-    File::open(directory)?.sync_all()
 }

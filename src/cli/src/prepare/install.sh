@@ -26,25 +26,37 @@ cd "$(dirname "$0")"
 for file in config.toml kek admin-token cluster-token peer-ca.pem peer.pem peer.key api-ca.pem api.pem api.key; do
     [ -s "$file" ] || fail "$PWD/$file is missing; copy the node's whole directory"
 done
+# A node saves its secrets for whichever recovery key it has, so a new one must be there before them.
+# Likewise, a key must be among the previous ones before it is overwritten.
 set --
+for file in recovery-key kek-previous; do [ ! -f "$file" ] || set -- "$@" "$file"; done
 for file in *; do
-    case $file in install | service.conf) ;; *) [ ! -f "$file" ] || set -- "$@" "$file" ;; esac
+    case $file in install | service.conf | recovery-key | kek-previous) ;; *) [ ! -f "$file" ] || set -- "$@" "$file" ;; esac
 done
 
 # The keys that this node uses may be the only ones that decrypt its data. A rotation changes the files that have them.
-keys=$(setting "$etc/config.toml" keys 'kek[_a-z]*_file' 2>/dev/null | grep '^/' || true)
+key_files() { setting "$1" keys 'kek[_a-z]*_file' 2>/dev/null | grep '^/' || true; }
+# Prints the keys in the files that standard input names.
+keys_in() { while read -r path; do [ ! -e "$path" ] || { cat "$path" && echo; }; done | tr -d ' \t\r' | grep . || true; }
+new_keys=$({ echo kek && key_files config.toml | sed "s|^$etc/||"; } | keys_in)
+is_kept() { echo "$1" | keys_in | while read -r line; do case $new_keys in *"$line"*) ;; *) exit 1 ;; esac; done; }
+keys=$(key_files "$etc/config.toml")
 if [ ! -e "$etc/kek" ]; then keys=$(printf '%s\n%s' "$keys" "$data/kek"); elif [ -z "$keys" ]; then keys=$etc/kek; fi
 has_key=
 while read -r key; do
     [ -e "$key" ] || continue
-    has_key=yes kept=
-    for file; do if same "$key" "$file"; then kept=yes; fi; done
-    [ -n "$kept" ] || fail "$key is another cluster's key, or a rotated one that this directory lacks, so nothing was" \
+    has_key=yes
+    is_kept "$key" || fail "$key is another cluster's key, or a rotated one that this directory lacks, so nothing was" \
         "installed. To keep that cluster, prepare with its --from or --kek-file. To discard it, stop the service, and" \
         "move the key, $data and the backups aside."
 done <<END
 $keys
 END
+
+if [ -e "$etc/recovery-key" ] && [ ! -e recovery-key ]; then
+    fail "nothing was installed, because this directory is older than the cluster's recovery file, which would no" \
+        "longer open new backups. Use the current directory."
+fi
 
 # On a node that is in use, an older file would undo a new setting, or bring a revoked token back.
 if [ -z "$force" ] && { [ -n "$has_key" ] || has_entries "$data"; }; then
@@ -81,8 +93,8 @@ fi
 if [ -e "$etc/config.toml" ] && ! same "$etc/config.toml" config.toml; then
     install -m 600 "$etc/config.toml" "$etc/config.toml.previous"
 fi
-# Older backups still need a retired key.
-if [ -e "$etc/kek" ] && ! same "$etc/kek" kek; then
+# Older backups still need a key that was retired by hand.
+if ! is_kept "$etc/kek"; then
     cp -p "$etc/kek" "$etc/kek.retired-$(sha256sum <"$etc/kek" | cut -c1-8)"
     sync "$etc" "$etc"/kek.retired-*
 fi

@@ -5,14 +5,17 @@ use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Component, Path};
 
-use peat_gateway_config::{BucketUrl, Config, Environment, Flags};
+use peat_gateway_config::{BucketUrl, Config, Environment, Flags, Problems, Process};
 use peat_gateway_host::saved_text::decode;
 use toml::{Table, Value, toml};
 
-use super::directory::{Directory, Files, Manifest, content, node_path};
+use super::directory::{
+    Directory, Files, KEK, KEK_PREVIOUS, MANIFEST, Manifest, RECOVERY_KEY, Step, content, node_path,
+};
 use super::host::Host;
 use super::{invalid, rejected};
 use crate::Failure;
+use crate::installed::{AWS_CREDENTIALS, ETC};
 
 pub(super) const PEER_PORT: u16 = 7400;
 pub(super) const MESH_PORT: u16 = 11204;
@@ -20,11 +23,10 @@ pub(super) const MESH_PORT: u16 = 11204;
 pub(super) const MESH_PORTS: u16 = 10;
 /// The only directory in which the packaged service can write without a drop-in.
 pub(super) const STATE_DIR: &str = "/var/lib/peat-gateway";
-pub(super) const AWS_CREDENTIALS: &str = "aws-credentials";
 
-const CONFIG: &str = "config.toml";
+pub(super) const CONFIG: &str = "config.toml";
 const DROP_IN: &str = "service.conf";
-const ETC: &str = "/etc/peat-gateway";
+pub(super) const INSTALLER: &str = "install";
 /// Directories that the unit hides from the service, that don't survive a restart, or that belong to the system.
 const UNUSABLE_DIRS: [&str; 10] =
     ["/dev", "/etc", "/home", "/proc", "/root", "/run", "/sys", "/tmp", "/var/run", "/var/tmp"];
@@ -40,6 +42,7 @@ pub(super) struct Settings {
     pub(super) trusted_proxies: Vec<String>,
     pub(super) backup_dir: Option<String>,
     pub(super) backup_on_same_disk: bool,
+    pub(super) has_new_key: bool,
 }
 
 /// Adds a node's remaining files to those in `files`, and returns its configuration.
@@ -59,7 +62,7 @@ pub(super) fn add(
     validate(&config, files)?;
     if let Some(previous) = previous {
         let is_new = !previous.nodes.contains_key(host);
-        let model = if is_new { &previous.manifest.nodes[0] } else { host };
+        let model = if is_new { previous.first_node() } else { host };
         config = read_config(previous, model)?;
         if is_new || manifest.api_port != previous.manifest.api_port {
             set_api_address(&mut config, host, manifest);
@@ -68,6 +71,12 @@ pub(super) fn add(
             set_addresses(&mut config, host);
         }
         set_cluster(&mut config, host, hosts, settings, Some(previous));
+        if settings.has_new_key {
+            set_keys(&mut config, files);
+        }
+        if !previous.files.contains_key(RECOVERY_KEY) {
+            section(&mut config, "backup").insert("recovery_key".into(), installed(RECOVERY_KEY));
+        }
         for (name, content) in previous.nodes[model].iter().filter(|(name, _)| *name != DROP_IN) {
             files.entry(name.clone()).or_insert_with(|| content.clone());
         }
@@ -76,8 +85,27 @@ pub(super) fn add(
         files.insert(DROP_IN.to_owned(), content(drop_in));
     }
     files.insert(CONFIG.to_owned(), content(format!("{HEADER}{config}")));
-    files.insert("install".to_owned(), content(include_str!("install.sh")));
+    files.insert(INSTALLER.to_owned(), content(include_str!("install.sh")));
+    // The node saves this with its backups. It keeps the last step's files after the replacement has ended.
+    let replacement = manifest.replacement.filter(|one| one.step != Step::Retire);
+    files.insert(MANIFEST.to_owned(), Manifest { replacement, ..manifest.clone() }.to_file());
     Ok(config)
+}
+
+/// Makes the directory's keys the node's local keys.
+pub(super) fn set_keys(config: &mut Table, files: &Files) {
+    let keys = section(config, "keys");
+    for (setting, name) in [("kek", KEK), ("kek_previous", KEK_PREVIOUS)] {
+        if files.contains_key(name) {
+            keys.remove(setting);
+            keys.insert(format!("{setting}_file"), installed(name));
+        }
+    }
+}
+
+/// Returns the path that a file has on a node.
+pub(super) fn installed(name: &str) -> Value {
+    format!("{ETC}/{name}").into()
 }
 
 /// Returns the directory or bucket of a node's backups.
@@ -92,7 +120,7 @@ pub(super) fn advertised(config: &Table) -> Vec<&str> {
 }
 
 /// Returns the settings that are the same on all nodes.
-fn defaults() -> Table {
+pub(super) fn defaults() -> Table {
     let mut config = toml! {
         [gateway]
         data_dir = "/var/lib/peat-gateway/data"
@@ -111,6 +139,7 @@ fn defaults() -> Table {
 
         [backup]
         dir = "/var/lib/peat-gateway/backups"
+        recovery_key = "/etc/peat-gateway/recovery-key"
     };
     section(&mut config, "mesh").insert("service_ports".into(), i64::from(MESH_PORTS).into());
     config
@@ -192,11 +221,15 @@ fn bootstrap(
     (!others.is_empty()).then_some(("join", others))
 }
 
-pub(super) fn url(host: &Host, manifest: &Manifest) -> String {
+pub(super) fn urls(manifest: &Manifest) -> Vec<String> {
+    manifest.nodes.iter().map(|host| url(host, manifest)).collect()
+}
+
+fn url(host: &Host, manifest: &Manifest) -> String {
     format!("https://{}", host.with_port(manifest.api_port()))
 }
 
-fn section<'c>(config: &'c mut Table, name: &str) -> &'c mut Table {
+pub(super) fn section<'c>(config: &'c mut Table, name: &str) -> &'c mut Table {
     let section = config.entry(name).or_insert_with(|| Table::new().into());
     section.as_table_mut().expect("a configuration has only sections")
 }
@@ -258,27 +291,33 @@ fn check_backup_dir(dir: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Loads the configuration as the node will.
 fn validate(config: &Table, files: &Files) -> Result<(), Failure> {
-    let flags = Flags { config: Some(Path::new(ETC).join(CONFIG)), ..Flags::default() };
     let mut files = files.clone();
     files.insert(CONFIG.to_owned(), content(config.to_string()));
-    Config::load(&flags, &Installed(files))
-        .map(drop)
-        .map_err(|problems| invalid(problems.to_string()))
+    load(&files, BTreeMap::new()).map(drop).map_err(|problems| invalid(problems.to_string()))
 }
 
-/// A new machine with these files in [`ETC`].
-struct Installed(Files);
+/// Loads the configuration as a node with these files and variables will.
+pub(super) fn load(files: &Files, variables: BTreeMap<String, String>) -> Result<Config, Problems> {
+    let flags = Flags { config: Some(Path::new(ETC).join(CONFIG)), ..Flags::default() };
+    Config::load(&flags, &Installed { files, variables })
+}
 
-impl Environment for Installed {
+/// This machine, as if it had no data, and these files in [`ETC`].
+struct Installed<'f> {
+    files: &'f Files,
+    variables: BTreeMap<String, String>,
+}
+
+impl Environment for Installed<'_> {
     fn variables(&self) -> BTreeMap<String, String> {
-        BTreeMap::new()
+        self.variables.clone()
     }
 
     fn read_file(&self, path: &Path) -> io::Result<String> {
         let name = path.strip_prefix(ETC).ok().and_then(Path::to_str);
-        decode(name.and_then(|name| self.0.get(name)).ok_or(io::ErrorKind::NotFound)?)
+        name.and_then(|name| self.files.get(name))
+            .map_or_else(|| Process.read_file(path), |file| decode(file))
     }
 
     fn holds_anything(&self, _: &Path) -> bool {

@@ -6,7 +6,7 @@ use time::{Duration, OffsetDateTime};
 use toml::Table;
 
 use super::certificates::API_LIFETIME;
-use super::directory::{Directory, NODES, node_path};
+use super::directory::{Directory, KEK, NODES, RECOVERY_FILE, RECOVERY_KEY, node_path};
 use super::host::Host;
 use super::node::{self, MESH_PORT, MESH_PORTS, PEER_PORT, STATE_DIR};
 
@@ -19,7 +19,8 @@ pub(super) struct Report<'a> {
     /// The first node's configuration.
     pub(super) config: &'a Table,
     pub(super) expires: OffsetDateTime,
-    pub(super) has_context: bool,
+    /// Whether `previous` is from the backups.
+    pub(super) is_recovered: bool,
 }
 
 impl Report<'_> {
@@ -52,7 +53,7 @@ impl Report<'_> {
                      sudo systemctl restart peat-gateway\n";
         }
         text += "Then, on this machine:\n";
-        if self.has_context {
+        if !manifest.no_context {
             text += &format!("  peat-gateway context use {}\n", manifest.context);
         }
         for host in self.previous.iter().flat_map(|previous| &previous.manifest.nodes) {
@@ -62,15 +63,20 @@ impl Report<'_> {
                     &format!("  peat-gateway cluster remove {name}    # if it is still a member\n");
             }
         }
-        text += &format!(
-            "  peat-gateway cluster verify --voters {count}\n\n\
-             Keep a copy of {path} outside the site, where only administrators can read it. No backup can be\n\
-             restored without {}, and `prepare --from` needs the directory to add nodes or renew certificates.\n",
-            self.new.path.join("kek").display()
-        );
-        if let Some(previous) = self.previous {
-            text +=
-                &format!("It replaces {}; don't install that again.\n", previous.path.display());
+        text += &format!("  peat-gateway cluster verify --voters {count}\n");
+        if self.previous.is_some_and(|previous| !previous.has_same(self.new, KEK)) {
+            text += "  peat-gateway keys rotate    # unless the nodes already use the new key\n";
+        }
+        if self.previous.is_none_or(|previous| !previous.has_same(self.new, RECOVERY_KEY)) {
+            text += &format!(
+                "\nKeep a copy of {} outside the site, where only administrators can read it. It opens\n\
+                 every backup from the nodes' next start on, and is all that a restore needs.\n",
+                self.new.path.join(RECOVERY_FILE).display()
+            );
+        }
+        let is_outdated = |one: &&Directory| !self.is_recovered && one.path != self.new.path;
+        if let Some(previous) = self.previous.filter(is_outdated) {
+            text += &format!("\n{path} replaces {}; delete that.\n", previous.path.display());
         }
         text
     }
@@ -103,7 +109,7 @@ impl Report<'_> {
         if advertises_nodes && self.previous.is_some_and(has_new_nodes) {
             warnings.push(
                 "enrolled devices don't know the new nodes' addresses, and any node can become the leader; see \
-                 docs/operations/one-box.md#grow-to-three-nodes"
+                 docs/operations/change-cluster.md#add-nodes"
                     .into(),
             );
         }

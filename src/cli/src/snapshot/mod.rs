@@ -5,7 +5,10 @@
 //!   inspect  FILE ──► every byte verified ──► summary
 //!   restore  FILE ──► every byte verified ──► data directory of a new single-node cluster
 //! ```
+//!
+//! With a recovery file, `inspect` is a rehearsal, and `restore` sets up the whole server (`prepare::restore`).
 
+mod rehearsal;
 mod report;
 mod save;
 
@@ -18,11 +21,14 @@ use peat_gateway_cluster::backup::{self, Backup, Operator};
 use peat_gateway_config::{Environment, Process, path_argument};
 use rustix::process::getuid;
 
+use self::rehearsal::Rehearsal;
 pub(super) use self::report::{render_inspection, render_outcome};
 pub(super) use self::save::Download;
 use self::save::STDOUT;
-use super::installed::{Installed, SnapshotSource};
+use super::installed::{Installed, SnapshotSource, use_aws_credentials};
+use super::prepare::restore::Restore;
 use super::progress::ProgressMeter;
+use super::runtime::on_this_thread;
 use super::{Connection, Failure, Format, output};
 
 /// Arguments of `snapshot`.
@@ -52,8 +58,13 @@ enum Verb {
         file: Option<PathBuf>,
         #[command(flatten)]
         installed: Installed,
+        /// Also prove that this recovery file opens the backup's configuration and key; changes nothing
+        #[arg(long, value_name = "FILE", value_parser = path_argument(), conflicts_with = "config")]
+        recovery_file: Option<PathBuf>,
+        #[arg(skip)]
+        rehearsal: Rehearsal,
     },
-    /// Create the data directory of a new cluster from a snapshot; runs offline
+    /// Create a new cluster from a snapshot: its data directory or, with --recovery-file, the whole server
     Restore {
         /// File written by `snapshot save`, `org move start` or a scheduled backup, or the s3:// URL of a backup. A directory or a prefix
         /// selects its newest backup [default: the configured backups]
@@ -71,22 +82,38 @@ enum Verb {
         /// Start delivery and mesh observation once the recovery log is replayed, without waiting for `cluster release`
         #[arg(long)]
         release: bool,
+        /// Also install the saved configuration and keys, and start the service; needs root and the package
+        #[arg(
+            long,
+            value_name = "FILE",
+            value_parser = path_argument(),
+            conflicts_with_all = ["config", "data_dir", "release", "output"]
+        )]
+        recovery_file: Option<PathBuf>,
+        /// This server's DNS name or IP address, an old node's or a new one [default: the old node's that leads here]
+        #[arg(long, requires = "recovery_file")]
+        host: Option<String>,
     },
 }
 
 impl Arguments {
     /// See [`crate::Command::snapshot_source`].
     pub(super) fn source(&mut self) -> Result<Option<SnapshotSource<'_>>, Failure> {
-        let (file, installed, data_dir) = match &mut self.verb {
-            Verb::Save { .. } => return Ok(None),
-            Verb::Inspect { file, installed } => (file, installed, None),
+        let (file, installed, data_dir, recovery) = match &mut self.verb {
+            Verb::Save { .. } | Verb::Restore { recovery_file: Some(_), .. } => return Ok(None),
+            Verb::Inspect { file, installed, recovery_file, rehearsal } => {
+                (file, installed, None, recovery_file.as_deref().map(|file| (file, rehearsal)))
+            }
             Verb::Restore { file, installed, data_dir, .. } => {
                 let data_dir = installed.data_dir(data_dir.as_deref())?;
-                (file, installed, Some(data_dir))
+                (file, installed, Some(data_dir), None)
             }
         };
-        let location = installed.backups(file.as_deref())?;
-        Ok(Some(SnapshotSource { location: file.insert(location), data_dir, installed }))
+        use_aws_credentials(installed.aws_credentials.as_deref())?;
+        let location = file.insert(installed.backups(file.as_deref())?);
+        let recovered =
+            recovery.map(|(file, rehearsal)| rehearsal.open(location, file)).transpose()?;
+        Ok(Some(SnapshotSource { location, data_dir, installed, recovered }))
     }
 }
 
@@ -94,14 +121,18 @@ impl Arguments {
 ///
 /// # Errors
 /// A request fails, or the snapshot can't be read, written or restored.
-pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
     let format = arguments.connection.format();
     match arguments.verb {
         Verb::Save { file, overwrite } => {
             let download = Download::to(&file, overwrite)?;
-            download.save(&arguments.connection.connect(&Process)?, requests::get_snapshot()).await
+            on_this_thread(async {
+                download
+                    .save(&arguments.connection.connect(&Process)?, requests::get_snapshot())
+                    .await
+            })?
         }
-        Verb::Inspect { file, installed } => {
+        Verb::Inspect { file, installed, rehearsal, .. } => {
             let file = installed.backups(file.as_deref())?;
             let mut meter = ProgressMeter::new("inspecting");
             let inspection = if file.as_path() == Path::new(STDOUT) {
@@ -109,9 +140,22 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             } else {
                 backup::inspect(&file, &mut |progress| meter.show(progress))?
             };
-            Ok(output::write(&render_inspection(format, &inspection))?)
+            output::write(&render_inspection(format, &inspection))?;
+            rehearsal.check(&inspection)
         }
-        Verb::Restore { file, installed, data_dir, keep_tokens, release } => {
+        Verb::Restore {
+            file,
+            installed,
+            keep_tokens,
+            recovery_file: Some(recovery_file),
+            host,
+            ..
+        } => {
+            let backups = installed.backups(file.as_deref())?;
+            let aws_credentials = installed.aws_credentials;
+            Restore { backups, recovery_file, host, aws_credentials, keep_tokens }.run()
+        }
+        Verb::Restore { file, installed, data_dir, keep_tokens, release, .. } => {
             let file = installed.backups(file.as_deref())?;
             let data_dir = installed.data_dir(data_dir.as_deref())?;
             let options = Backup { keeps_tokens: keep_tokens, is_released: release };
