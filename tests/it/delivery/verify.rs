@@ -31,6 +31,7 @@ async fn create_sinks(fixture: &Fixture, server: &Server) -> Vec<String> {
     let creating = PAYLOADS.map(|payload| {
         let sink_type = match server.kind {
             Kind::Postgres => json!({ "Postgres": { "schema": payload, "url": url } }),
+            Kind::Nats => json!({ "Nats": { "subject_prefix": payload, "url": url } }),
             _ => json!({ "Redis": { "stream": payload, "url": url } }),
         };
         fixture.create(json!({ "sink_type": sink_type, "payload": payload, "attempts_max": 1 }))
@@ -125,6 +126,39 @@ fn missing_postgres_events_are_found_unless_they_are_the_oldest() {
         assert_results(&verify(&fixture, &sinks, false).await, "done", "no differences in 6 ", &[]);
 
         in_both_schemas(&postgres, damage);
+        assert_results(&verify(&fixture, &sinks, true).await, "done", "repaired 2", &gaps);
+        assert_results(&verify(&fixture, &sinks, false).await, "done", "no differences in 6 ", &[]);
+    });
+}
+
+#[cfg(feature = "nats")]
+#[test]
+fn missing_nats_messages_are_found_unless_they_are_the_oldest() {
+    run_scenario(1, async |fixture| {
+        let Some(nats) = Server::prepare(Kind::Nats).started("").await else { return };
+        let [device] = start_devices(&fixture, "north").await;
+        let sinks = create_sinks(&fixture, &nats).await;
+        for version in 1..=3 {
+            write_all(&fixture, &device, version).await;
+        }
+        put(&fixture, &device, "orders:last", json!({ "version": 1 })).await;
+        settle(&fixture, &sinks).await;
+        assert_results(&verify(&fixture, &sinks, false).await, "done", "no differences in 6 ", &[]);
+
+        let client = async_nats::connect(Kind::Nats.address(nats.port)).await.unwrap();
+        let context = async_nats::jetstream::new(client);
+        for payload in PAYLOADS {
+            let name = context.stream_by_subject(format!("acme.{payload}.>")).await.unwrap();
+            let stream = context.get_stream(name).await.unwrap();
+            for sequence in 1..=stream.cached_info().state.last_sequence {
+                let message = stream.get_raw_message(sequence).await.unwrap();
+                let event: Value = serde_json::from_slice(&message.payload).unwrap();
+                if event["document_id"] == format!("orders:{}", event["document_sequence"]) {
+                    stream.delete_message(sequence).await.unwrap();
+                }
+            }
+        }
+        let gaps = ["orders:2 different", "orders:3 different"];
         assert_results(&verify(&fixture, &sinks, true).await, "done", "repaired 2", &gaps);
         assert_results(&verify(&fixture, &sinks, false).await, "done", "no differences in 6 ", &[]);
     });
@@ -259,7 +293,6 @@ fn redis_streams_are_repaired_and_jobs_survive_cancellation_and_failover() {
         fixture.sink(&format!("test {}", sinks[0])).json();
         assert_results(&verify(&fixture, &sinks, false).await, "done", "no differences in 6 ", &[]);
 
-        // A hole matters only to a consumer of patches.
         let deleted = [(0, 1), (0, 2), (0, 3), (1, 3), (2, 2), (4, 4)];
         for (number, document_sequence) in deleted {
             delete_entry(&fixture, &redis, &format!("orders:{number}"), document_sequence).await;
@@ -287,8 +320,7 @@ fn redis_streams_are_repaired_and_jobs_survive_cancellation_and_failover() {
         let jobs = verify(&fixture, &sinks, true).await;
         assert!(!warnings(&fixture, &sinks[0]).contains("verification"));
         assert_eq!(explain(&fixture, &sinks[1], "orders:0"), "delivered");
-        assert_results(&jobs[..1], "done", "repaired 4", &damage);
-        assert_results(&jobs[1..], "done", "repaired 3", &[damage[0], damage[1], damage[3]]);
+        assert_results(&jobs, "done", "repaired 4", &damage);
         write_all(&fixture, &device, 4).await;
         settle(&fixture, &sinks).await;
 

@@ -236,6 +236,9 @@ impl Failure {
     }
 }
 
+/// A larger step of `document_sequence` is the jump of a restore, which takes its numbers from a clock in microseconds.
+pub(crate) const DOCUMENT_GAP_MAX: u64 = 1_000_000;
+
 /// What a destination holds of one document.
 #[derive(Clone, Debug)]
 pub struct Stored {

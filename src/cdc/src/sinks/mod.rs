@@ -53,7 +53,7 @@ pub use destination::{
     AUDIT_KIND, Delivery, DeliveryLimits, Destination, Failure, FailureClass, PRESENCE_KIND,
     Receipt, Stored, StoredContent, TEST_KIND,
 };
-pub(crate) use destination::{Loss, RESPONSE_TIMEOUT};
+pub(crate) use destination::{DOCUMENT_GAP_MAX, Loss, RESPONSE_TIMEOUT};
 pub use invalid::Invalid;
 pub use kind::{Documents, Kind, Members, NodeSettings, Open, OpenContext, Server};
 #[cfg(feature = "nats")]

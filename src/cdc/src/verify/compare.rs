@@ -231,7 +231,12 @@ impl Pass<'_> {
         head: &Document,
         replica: &Replica,
     ) -> Result<bool, ReadError> {
-        let State::Content(found) = replica.state else { return Ok(replica.has_all_changes(head)) };
+        if replica.has_holes() {
+            return Ok(false);
+        }
+        let State::Content(found) = replica.state else {
+            return Ok(replica.has_latest_change(head));
+        };
         let Verification { sink, opened, .. } = self.job;
         let Some(snapshot) = snapshot::document(self.view, &sink.org_id, app, key)? else {
             return Ok(false);

@@ -9,7 +9,9 @@ use tokio::sync::mpsc;
 
 use super::{DocumentId, Error};
 use crate::redaction::Node;
-use crate::sinks::{AUDIT_KIND, Destination, PRESENCE_KIND, Stored, StoredContent, TEST_KIND};
+use crate::sinks::{
+    AUDIT_KIND, DOCUMENT_GAP_MAX, Destination, PRESENCE_KIND, Stored, StoredContent, TEST_KIND,
+};
 
 /// Number of items that the destination reads ahead of hashing before it waits.
 const ITEMS_AHEAD: usize = 32;
@@ -23,16 +25,16 @@ pub(super) struct Replica {
     pub(super) state: State,
     /// The newest event that contributed to `state`, if the destination is a log.
     newest: Option<EventPosition>,
+    /// Inclusive ranges of the document sequences that a log lacks.
+    holes: Vec<(u64, u64)>,
 }
 
 /// The state that a consumer of the destination arrives at.
 #[derive(Debug, PartialEq)]
 pub(super) enum State {
     Content(Digest),
-    /// Patches, which are compared by position. `holes` are inclusive ranges of missing document sequences.
-    Changes {
-        holes: Vec<(u64, u64)>,
-    },
+    /// Patches, which are compared by position.
+    Changes,
     Deleted,
     Corrupt,
 }
@@ -42,6 +44,8 @@ struct EventPosition {
     sequence: u64,
     document_sequence: u64,
     timestamp_ms: u64,
+    /// Whether the event makes up for all earlier ones, as a snapshot or a tombstone does.
+    is_reset: bool,
 }
 
 /// Reads the documents of these formations for which `is_wanted` returns `true`.
@@ -79,9 +83,14 @@ fn digest_of(value: &Node<'_>) -> Digest {
 }
 
 impl Replica {
-    /// Whether the destination has the document's latest event, and no holes before it.
-    pub(super) fn has_all_changes(&self, head: &Document) -> bool {
-        matches!(&self.state, State::Changes { holes } if holes.is_empty())
+    /// Whether a log lacks events between others of the document.
+    pub(super) fn has_holes(&self) -> bool {
+        !self.holes.is_empty()
+    }
+
+    /// Whether the destination has patches, and the last is the document's latest event.
+    pub(super) fn has_latest_change(&self, head: &Document) -> bool {
+        self.state == State::Changes
             && self.newest.is_some_and(|newest| {
                 head.sequence == Some(newest.sequence)
                     && head.document_sequence == newest.document_sequence
@@ -111,7 +120,7 @@ impl Replica {
                 }
             }
         };
-        Some(Self { state, newest: None })
+        Some(Self { state, newest: None, holes: Vec::new() })
     }
 
     fn of_event(event: &Node<'_>, kind: &str) -> Option<Self> {
@@ -120,6 +129,7 @@ impl Replica {
             sequence: number("sequence")?,
             document_sequence: number("document_sequence")?,
             timestamp_ms: number("timestamp_ms")?,
+            is_reset: [EventKind::Snapshot.word(), EventKind::Tombstone.word()].contains(&kind),
         };
         let state = match event.get("after") {
             _ if kind == EventKind::Tombstone.word() => State::Deleted,
@@ -128,43 +138,42 @@ impl Replica {
             None if kind == EventKind::Snapshot.word() => {
                 State::Content(digest_of(event.get("patches")?))
             }
-            None => State::Changes { holes: Vec::new() },
+            None => State::Changes,
         };
-        Some(Self { state, newest: Some(newest) })
+        Some(Self { state, newest: Some(newest), holes: Vec::new() })
     }
 
-    /// Combines this item with what the destination had before it. Only patches depend on earlier items.
+    /// Combines this item with what the destination had before it.
     ///
-    /// Events before a log's first one don't count as holes, because retention removes them.
+    /// Events before a log's first one don't count as holes, because retention and compaction remove them.
     fn after(self, earlier: Option<Self>) -> Self {
-        let State::Changes { .. } = self.state else { return self };
-        let Some(new) = self.newest else { return self };
+        let Some(new) = self.newest.filter(|new| !new.is_reset) else { return self };
         let Some(mut earlier) = earlier else { return self };
         let Some(old) = earlier.newest else { return self };
         let position = new.document_sequence;
         if position > old.document_sequence {
-            let mut holes = match earlier.state {
-                State::Changes { holes } => holes,
-                _ => Vec::new(),
-            };
-            if position - old.document_sequence > 1 {
+            let mut holes = earlier.holes;
+            let step = position - old.document_sequence;
+            // Patches after a restore may not fit what a consumer has, whereas whole documents always do.
+            let is_restore = step > DOCUMENT_GAP_MAX && self.state != State::Changes;
+            if step > 1 && !is_restore {
                 holes.push((old.document_sequence + 1, position - 1));
             }
-            return Self { state: State::Changes { holes }, ..self };
+            return Self { holes, ..self };
         }
         // A later event with a lower position belongs to a new history, such as that of a recreated cluster.
         if new.timestamp_ms > old.timestamp_ms {
             return self;
         }
         // This is a duplicate, or a redriven dead letter that fills a hole.
-        if let State::Changes { holes } = &mut earlier.state
-            && let Some(at) = holes.iter().position(|hole| (hole.0..=hole.1).contains(&position))
-        {
+        let holes = &mut earlier.holes;
+        if let Some(at) = holes.iter().position(|hole| (hole.0..=hole.1).contains(&position)) {
             let (first, last) = holes.swap_remove(at);
             let rest = [(first, position - 1), (position + 1, last)];
             holes.extend(rest.into_iter().filter(|(first, last)| first <= last));
         }
-        earlier
+        // A consumer skips a patch that it already has, but keeps the last document that it reads.
+        if self.state == State::Changes { earlier } else { Self { state: self.state, ..earlier } }
     }
 }
 
@@ -172,26 +181,34 @@ impl Replica {
 mod tests {
     use super::*;
 
-    fn log(events: &[(&str, u64)]) -> Option<State> {
+    /// Reads events, each with its kind and position. `payload` is the field that has the position as its content.
+    fn log(payload: &str, events: &[(&str, u64)]) -> Replica {
         let replicas = events.iter().filter_map(|(kind, at)| {
             let body = format!(
-                r#"{{"kind":"{kind}","sequence":{at},"document_sequence":{at},"timestamp_ms":{at},"patches":{{}}}}"#
+                r#"{{"kind":"{kind}","sequence":{at},"document_sequence":{at},"timestamp_ms":{at},"{payload}":{at}}}"#
             );
             Replica::of(&StoredContent::Event(body.into()))
         });
-        replicas.fold(None, |earlier, next| Some(next.after(earlier))).map(|last| last.state)
+        replicas.fold(None, |earlier, next| Some(next.after(earlier))).unwrap()
     }
 
     #[test]
     fn holes_are_found_until_they_are_filled_or_a_snapshot_follows() {
-        let holes = |holes: &[(u64, u64)]| Some(State::Changes { holes: holes.to_vec() });
         let change = |at| ("change", at);
-        assert_eq!(log(&[change(3), change(4), change(3), ("test", 0), change(5)]), holes(&[]));
-        assert_eq!(log(&[change(1), change(5), change(3)]), holes(&[(2, 2), (4, 4)]));
-        assert_eq!(log(&[change(1), change(3), change(2)]), holes(&[]));
-        assert_eq!(log(&[("snapshot", 1), change(3)]), holes(&[(2, 2)]));
-        assert_eq!(log(&[change(1), change(3), ("snapshot", 3), change(4)]), holes(&[]));
-        assert_eq!(log(&[change(1), ("tombstone", 2), change(1)]), Some(State::Deleted));
+        for payload in ["patches", "after"] {
+            let holes = |events: &[(&str, u64)]| log(payload, events).holes;
+            assert_eq!(holes(&[change(3), change(4), change(3), ("test", 0), change(5)]), []);
+            assert_eq!(holes(&[change(1), change(5), change(3)]), [(2, 2), (4, 4)]);
+            assert_eq!(holes(&[change(1), change(3), change(2)]), []);
+            assert_eq!(holes(&[("snapshot", 1), change(3)]), [(2, 2)]);
+            assert_eq!(holes(&[change(1), change(3), ("snapshot", 3), change(4)]), []);
+        }
+        let state = |payload, events: &[(&str, u64)]| log(payload, events).state;
+        assert_eq!(state("patches", &[change(1), change(2), change(1)]), State::Changes);
+        assert_eq!(state("patches", &[change(1), ("tombstone", 2), change(1)]), State::Deleted);
+        assert_eq!(state("after", &[change(2), change(1)]), State::Content(digest(b"1").unwrap()));
+        let restored = [change(1), change(1 << 50)];
+        assert!(log("patches", &restored).has_holes() && !log("after", &restored).has_holes());
     }
 
     #[test]

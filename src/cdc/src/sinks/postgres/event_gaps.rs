@@ -8,10 +8,9 @@ use std::collections::HashMap;
 use peat_gateway_state::ids::OrgId;
 
 use super::sql::{Sql, column};
-use crate::sinks::Failure;
+use crate::sinks::{DOCUMENT_GAP_MAX, Failure};
 
-/// A larger step of `document_sequence` is the jump of a restore, which takes its numbers from a clock in microseconds.
-const GAP_MAX: i64 = 1_000_000;
+const GAP_MAX: i64 = DOCUMENT_GAP_MAX.cast_signed();
 
 /// Pages by the primary key, because an older table may have no other index. The limit also counts other organizations'
 /// rows, so that each statement is short.
