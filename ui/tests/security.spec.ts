@@ -20,6 +20,8 @@ test('a notice precedes the sign-in, and a banner stays visible on every page', 
     'Sign-in notice': NOTICE,
     Banner: BANNER,
     'Banner color': '#fce83a',
+    'Public URL': 'https://gateway.example.com',
+    'Outbound list': '127.0.0.1\nacme=db.corp:5432',
   });
   await user.sees('10 minutes');
   await expect(banner).toHaveText(BANNER);
@@ -51,4 +53,6 @@ test('a notice precedes the sign-in, and a banner stays visible on every page', 
 
   await user.act('Edit security settings…', { Banner: '' });
   await expect(banner).toBeHidden();
+  await user.sees('https://gateway.example.com');
+  await user.sees('127.0.0.1, acme=db.corp:5432');
 });

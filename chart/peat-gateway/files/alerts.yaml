@@ -360,7 +360,7 @@ groups:
           max by (namespace, service, kind) (
             peat_problems{SCOPE} and on (pod) peat_cluster_is_ready{SCOPE} == 1
           ) > 0
-          and on (kind) peat_problems{kind=~"access|audit_forwarding|backup_key|backups_ahead|diverged_documents|excess_traffic|fips_keys|history|ingress_degraded|keys|mesh|mesh keys|moving_organizations|other_cluster|pending_enrollments|recovery_log|restored|restored_rotation|trusted_proxy_names|two_voters|unmatched_people"}
+          and on (kind) peat_problems{kind=~"access|audit_forwarding|backup_key|backups_ahead|diverged_documents|excess_traffic|fips_keys|history|ingress_degraded|keys|mesh|mesh keys|moving_organizations|other_cluster|pending_enrollments|recovery_log|restored|restored_rotation|settings_conflict|trusted_proxy_names|two_voters|unmatched_people"}
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -139,7 +139,7 @@ async fn update_settings(
     Ok(ApiResponse::of(reply, SettingsView::from))
 }
 
-/// Returns the idle timeouts of sessions, the sign-in notice and the classification banner.
+/// Returns the security settings.
 #[utoipa::path(
     get,
     path = "/cluster/settings/security",

@@ -1,10 +1,11 @@
-//! The supervisor: one worker per enabled sink, restarted when its sink's configuration changes.
+//! The supervisor: one worker per enabled sink, restarted when its sink's configuration or outbound policy changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use peat_gateway_net::guard::Policy;
 use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::record::{Cursor, Relocation, RelocationPhase, Sink};
@@ -118,6 +119,8 @@ struct Running {
     revision: u64,
     /// The cluster version when the worker started. An upgrade restarts the worker.
     version: u16,
+    /// The outbound policy that the worker's connections were checked against.
+    policy: Policy,
     stop: CancellationToken,
     task: JoinHandle<Option<Cursor>>,
     /// The worker's result, once its task has been joined.
@@ -180,16 +183,20 @@ impl<J: Journal> Workers<J> {
 
     async fn reconcile(&mut self, desired: &BTreeMap<SinkKey, Sink>) {
         let version = self.environment.journal.version();
-        let to_stop: Vec<SinkKey> = self
-            .running
-            .iter()
-            .filter(|(key, running)| {
-                let is_current =
-                    desired.get(key).is_some_and(|sink| sink.revision == running.revision);
-                !is_current || running.version != version || running.task.is_finished()
-            })
-            .map(|(key, _)| key.clone())
-            .collect();
+        let policy = self.environment.settings.outbound.get();
+        let mut to_stop = Vec::new();
+        for (key, running) in &mut self.running {
+            let is_current = desired.get(key).is_some_and(|sink| {
+                sink.revision == running.revision
+                    && running.policy.is_same_for(&policy, sink.org_id.as_str())
+            });
+            if !is_current || running.version != version || running.task.is_finished() {
+                to_stop.push(key.clone());
+            } else {
+                // This keeps the next comparison cheap.
+                running.policy = policy.clone();
+            }
+        }
         let mut cursors = self.stop(&to_stop).await;
         for (key, sink) in desired {
             if !self.running.contains_key(key) {
@@ -231,14 +238,17 @@ impl<J: Journal> Workers<J> {
         let revision = sink.revision;
         let version = self.environment.journal.version();
         let environment = Arc::clone(&self.environment);
-        let task = tokio::spawn(serve(environment, sink, previous, stop.clone()));
-        self.running.insert(key, Running { revision, version, stop, task, result: None });
+        let policy = environment.settings.outbound.get();
+        let node = environment.settings.with_policy(&policy);
+        let task = tokio::spawn(serve(environment, node, sink, previous, stop.clone()));
+        self.running.insert(key, Running { revision, version, policy, stop, task, result: None });
     }
 }
 
 /// Builds a sink's destination, retrying until that succeeds, and delivers to it.
 async fn serve<J: Journal>(
     environment: Arc<Environment<J>>,
+    node: NodeSettings,
     sink: Sink,
     previous: Option<Cursor>,
     stop: CancellationToken,
@@ -253,6 +263,7 @@ async fn serve<J: Journal>(
         let context = stop
             .run_until_cancelled(prepare_with_retries(
                 &environment,
+                &node,
                 &sink,
                 previous.as_ref(),
                 &attempt_log,
@@ -277,13 +288,14 @@ async fn serve<J: Journal>(
 /// been changed or deleted.
 async fn prepare_with_retries<J: Journal>(
     environment: &Environment<J>,
+    node: &NodeSettings,
     sink: &Sink,
     previous: Option<&Cursor>,
     attempt_log: &Arc<AttemptLog>,
 ) -> Option<WorkerContext<J>> {
     let mut failures = 0;
     loop {
-        let reason = match prepare(environment, sink, previous, attempt_log).await {
+        let reason = match prepare(environment, node, sink, previous, attempt_log).await {
             Ok(context) => return Some(context),
             // The cluster rejects reports about an outdated sink, whose worker is about to be stopped anyway.
             Err(_) if matches!(environment.journal.is_current(sink), Ok(false)) => return None,
@@ -299,6 +311,7 @@ async fn prepare_with_retries<J: Journal>(
 
 async fn prepare<J: Journal>(
     environment: &Environment<J>,
+    node: &NodeSettings,
     sink: &Sink,
     previous: Option<&Cursor>,
     attempt_log: &Arc<AttemptLog>,
@@ -315,8 +328,7 @@ async fn prepare<J: Journal>(
         cursor.checkpoint = previous.checkpoint.clone().or(cursor.checkpoint);
         cursor.delivered = cursor.delivered.max(previous.delivered);
     }
-    let Opened { destination, renderer } =
-        open::for_delivery(journal, &environment.settings, sink, &cursor).await?;
+    let Opened { destination, renderer } = open::for_delivery(journal, node, sink, &cursor).await?;
     let contents =
         cursor.is_catching_up().then(|| Contents::new(journal.view(), sink.clone())).transpose()?;
     if let Some(through) = contents.as_ref().map(|contents| contents.through) {

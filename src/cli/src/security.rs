@@ -33,6 +33,13 @@ pub(super) struct SecurityChanges {
     /// Whether only nodes with the FIPS build may join; every member must run it already
     #[arg(long, value_name = "BOOL", value_parser = BoolishValueParser::new())]
     require_fips: Option<bool>,
+    /// URL at which browsers reach the gateway, such as `https://gateway.example.com`; '' removes it
+    #[arg(long, value_name = "URL")]
+    public_url: Option<String>,
+    /// The only hosts and networks that organizations may connect to, such as 'public,acme=db.corp:5432'; replaces
+    /// the whole list, and '' removes it
+    #[arg(long, value_name = "LIST")]
+    outbound_allow: Option<String>,
 }
 
 pub(super) const COLUMNS: &[Column] = columns! { SecuritySettings:
@@ -41,6 +48,7 @@ pub(super) const COLUMNS: &[Column] = columns! { SecuritySettings:
     ("banner_text", banner_text),
     ("banner_color", banner_color),
     ("require_fips", require_fips),
+    ("public_url", public_url),
 };
 
 impl SecurityChanges {
@@ -55,6 +63,7 @@ impl SecurityChanges {
             ("sign_in_notice", self.sign_in_notice),
             ("banner_text", self.banner_text),
             ("banner_color", self.banner_color),
+            ("public_url", self.public_url),
         ];
         let mut patch = Map::new();
         for (name, text) in options {
@@ -70,6 +79,11 @@ impl SecurityChanges {
         }
         if let Some(is_required) = self.require_fips {
             patch.insert("require_fips".to_owned(), is_required.into());
+        }
+        if let Some(list) = self.outbound_allow.as_deref().map(trim) {
+            let entries = list.split([',', '\n']).map(str::trim).filter(|entry| !entry.is_empty());
+            let value = if list.is_empty() { Value::Null } else { entries.collect() };
+            patch.insert("outbound_allow".to_owned(), value);
         }
         Ok(patch)
     }

@@ -74,6 +74,12 @@ pub(super) async fn settings(context: &Context, changes: Changes) -> Result<(), 
         settings.extend(security);
     }
     context.print_record(&columns, &settings)?;
+    if let Some(entries) = settings["outbound_allow"].as_array()
+        && context.format == Format::Table
+    {
+        let lines = Vec::from_iter(entries.iter().map(|entry| output::full_cell(Some(entry))));
+        output::write(&format!("\noutbound_allow\n{}\n", lines.join("\n")))?;
+    }
     if let Some(notice) = settings["sign_in_notice"].as_str()
         && context.format == Format::Table
     {

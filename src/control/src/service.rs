@@ -277,7 +277,7 @@ impl Resources {
                 nodes.clone(),
                 sink_settings.clone(),
                 access_log.clone(),
-                &public_url,
+                public_url,
             ),
             disconnections: Disconnections::new(store.clone()),
             completeness: Completeness::new(store.clone(), nodes.clone(), port_range.clone()),

@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use peat_gateway_api::{Access, ApiSettings, ServerCertificate, Tokens, TrustedProxies, Ui};
 use peat_gateway_cluster::{Handle, listen};
 use peat_gateway_config::{self as config, Config};
+use peat_gateway_control::cluster::overrides::{outbound_policy, public_url};
 use peat_gateway_control::formations::mesh_address::MeshAddresses;
 use peat_gateway_control::{Service, Settings, providers};
 use peat_gateway_host::problems::ProblemRegistry;
@@ -18,8 +19,8 @@ use super::ServeError;
 /// Builds the service layer on top of a running node.
 pub(super) fn service(config: &Config, handle: &Handle, keyring: &Keyring) -> Service {
     let settings = Settings {
-        sinks: super::sink_settings(config),
-        providers: provider_settings(config),
+        sinks: super::sink_settings(config, handle),
+        providers: provider_settings(config, handle),
         mesh_node_name: config.mesh.node_name.clone(),
         mesh: MeshAddresses {
             bind: listen::supported(config.mesh.bind),
@@ -41,15 +42,9 @@ pub(super) fn service(config: &Config, handle: &Handle, keyring: &Keyring) -> Se
     service
 }
 
-/// Returns the URL at which people reach the API, without a trailing slash.
-fn public_url(config: &Config) -> &str {
-    let url = config.identity.public_url.as_ref().or(config.gateway.http_advertise.as_ref());
-    url.map_or("", |url| url.trim().trim_end_matches('/'))
-}
-
 /// Logs the UI's address. If the log is redirected, also prints it on the terminal.
-pub(super) fn announce_ui(config: &Config) {
-    let url = format!("{}/_/", public_url(config));
+pub(super) fn announce_ui(config: &Config, handle: &Handle) {
+    let url = format!("{}/_/", public_url(config, handle).get());
     info!(%url, "serving the admin UI");
     if io::stdout().is_terminal() && !io::stderr().is_terminal() {
         // A terminal that has gone away must not stop the node.
@@ -57,12 +52,12 @@ pub(super) fn announce_ui(config: &Config) {
     }
 }
 
-fn provider_settings(config: &Config) -> providers::Settings {
+fn provider_settings(config: &Config, handle: &Handle) -> providers::Settings {
     let identity = &config.identity;
     providers::Settings {
-        public_url: public_url(config).to_owned(),
+        public_url: public_url(config, handle),
         allow_private: identity.allow_private,
-        outbound: super::outbound_policy(config),
+        outbound: outbound_policy(config, handle),
         client_certificates: identity.client_certificates
             || identity.client_certificate_header.is_some(),
         revalidation: peat_gateway_control::access::Revalidation {

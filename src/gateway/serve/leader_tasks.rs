@@ -45,6 +45,7 @@ pub(super) struct LeaderTasks {
 impl LeaderTasks {
     pub(super) fn new(
         config: &Config,
+        handle: &Handle,
         service: &Service,
         problems: &ProblemRegistry,
         registry: &Registry,
@@ -53,7 +54,7 @@ impl LeaderTasks {
             ingress: Ingress::new(&config.ingress, service, registry),
             service: service.clone(),
             problems: problems.clone(),
-            sinks: sink_settings(config),
+            sinks: sink_settings(config, handle),
             checkpoint_interval: Duration::from_secs(config.gateway.audit_checkpoint_interval_s),
         }
     }

@@ -43,6 +43,7 @@ use peat_gateway_cluster::{
 };
 use peat_gateway_config::{self as config, Config, Secret};
 use peat_gateway_control::Service;
+use peat_gateway_control::cluster::overrides;
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{KekFileError, KeyError, Keyring};
@@ -213,7 +214,7 @@ where
     let examiner = reachability::Examiner::new(
         handle.clone(),
         keyring.clone(),
-        sink_settings(&config),
+        sink_settings(&config, &handle),
         service.formations.clone(),
     );
     let _peer_query_handler = peer_queries::start(
@@ -245,7 +246,7 @@ where
         let _following = AbortOnDropHandle::new(tokio::spawn(following));
         server.serve(listener).await;
     });
-    http::announce_ui(&config);
+    http::announce_ui(&config, &handle);
     let key_check = key_check::watch_key_check(&handle, &keyring, &problems);
     let held_problems = problems.clone();
     let watched = watch::Context {
@@ -255,6 +256,7 @@ where
         devices: service.devices.clone(),
         documents: service.documents.clone(),
         keys: service.keys.clone(),
+        nodes: service.nodes.clone(),
         backups: backups.control.clone(),
         configured_keys,
         generated_key: keyring::generated(&config),
@@ -264,9 +266,9 @@ where
         problems: problems.clone(),
     };
     watch::spawn(&mut background, &watched);
-    let sink_settings = sink_settings(&config);
+    let sink_settings = sink_settings(&config, &handle);
     let sink_registry = registry.clone();
-    let tasks = leader_tasks::LeaderTasks::new(&config, &service, &problems, &registry);
+    let tasks = leader_tasks::LeaderTasks::new(&config, &handle, &service, &problems, &registry);
     background.spawn(tasks.clone().monitor(handle.clone()));
     background.spawn(peat_gateway_cdc::expire_files(
         handle.clone(),
@@ -480,11 +482,10 @@ fn observer(
     })
 }
 
-fn outbound_policy(config: &Config) -> peat_gateway_net::guard::Policy {
-    peat_gateway_net::guard::Policy::new(&config.gateway.outbound_allow)
-}
-
-fn sink_settings(config: &Config) -> cdc::sinks::NodeSettings {
+fn sink_settings(
+    config: &Config,
+    handle: &peat_gateway_cluster::Handle,
+) -> cdc::sinks::NodeSettings {
     let default = || config.gateway.data_dir.join("sinks");
     cdc::sinks::NodeSettings {
         kafka_brokers: config.cdc.kafka_brokers.clone(),
@@ -494,6 +495,6 @@ fn sink_settings(config: &Config) -> cdc::sinks::NodeSettings {
         nats_ingress: config.ingress.nats_url.is_some(),
         webhook_allow_private: config.cdc.webhook_allow_private,
         webhook_proxy: config.cdc.webhook_proxy.clone(),
-        outbound: outbound_policy(config),
+        outbound: overrides::outbound_policy(config, handle),
     }
 }

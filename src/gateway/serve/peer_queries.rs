@@ -10,6 +10,7 @@ use peat_gateway_api_types::{Diagnostics, Vitals};
 use peat_gateway_backup::{BackupControl, BackupStatus, Backups};
 use peat_gateway_cluster::{Handle, PeerQueryHandler};
 use peat_gateway_config::{Config, recent_problems};
+use peat_gateway_control::cluster::overrides::Overrides;
 use peat_gateway_control::cluster::vitals::MemberQuery;
 use peat_gateway_control::formations::BoundPorts;
 use peat_gateway_control::monitoring::notifiers::{NodeProblem, PROBLEMS_QUERY};
@@ -26,6 +27,7 @@ const METRICS_BYTES_MAX: usize = 4 << 20;
 
 struct LocalQueryHandler {
     configuration: BTreeMap<String, Option<String>>,
+    overrides: Overrides,
     server: Server,
     problems: ProblemRegistry,
     handle: Handle,
@@ -53,6 +55,7 @@ pub(super) fn start(
 ) -> Arc<dyn PeerQueryHandler> {
     let handler: Arc<dyn PeerQueryHandler> = Arc::new(LocalQueryHandler {
         configuration: config.redacted(),
+        overrides: Overrides::of(config),
         server: server.clone(),
         problems: api.notices.clone(),
         handle: handle.clone(),
@@ -90,6 +93,7 @@ impl PeerQueryHandler for LocalQueryHandler {
             MemberQuery::Completeness => {
                 return serde_json::to_string(&self.gaps.report(&self.peers)).ok();
             }
+            MemberQuery::Overrides => return serde_json::to_string(&self.overrides).ok(),
             MemberQuery::MeshPorts => return self.ports.report(),
             MemberQuery::BackUpNow => self.backups.iter().for_each(|backups| backups.request()),
             MemberQuery::Backups => {}

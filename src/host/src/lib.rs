@@ -8,6 +8,7 @@ pub mod environment;
 pub mod exit;
 pub mod kek;
 pub mod limited_read;
+pub mod live;
 pub mod loopback;
 pub mod memory;
 pub mod metrics;

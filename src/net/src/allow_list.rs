@@ -1,4 +1,4 @@
-//! The hosts and networks that the platform lets organizations connect to (`PEAT_OUTBOUND_ALLOW`).
+//! The hosts and networks that the platform lets organizations connect to (`outbound_allow`).
 //!
 //! ```text
 //!   entry = [ORG=] (public | NAME | *.DOMAIN | ADDRESS | NETWORK) [:PORT]
@@ -12,8 +12,8 @@ use ipnet::IpNet;
 
 use super::public::is_public;
 
-/// One entry of the list.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// One entry of the list. Spellings with the same meaning are equal.
+#[derive(Clone, Debug, Eq)]
 pub struct Entry {
     /// The only organization that the entry applies to.
     org: Option<String>,
@@ -47,6 +47,10 @@ impl Entry {
         self.org.as_ref().is_none_or(|own| own == org)
     }
 
+    pub(super) fn is_only_for(&self, org: &str) -> bool {
+        self.org.as_deref() == Some(org)
+    }
+
     /// An unknown port matches only entries that allow every port.
     pub(super) fn has_port(&self, port: Option<u16>) -> bool {
         self.port.is_none() || self.port == port
@@ -67,6 +71,12 @@ impl Entry {
             Hosts::Network(network) => network.contains(&address.to_canonical()),
             Hosts::Name(_) | Hosts::Subdomains(_) => false,
         }
+    }
+}
+
+impl PartialEq for Entry {
+    fn eq(&self, other: &Self) -> bool {
+        self.org == other.org && self.hosts == other.hosts && self.port == other.port
     }
 }
 

@@ -14,9 +14,12 @@ use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use super::allow_list::{Entry, Hosts, normalized};
 use super::public::{is_local, is_public};
 
-/// The platform's outbound policy. Cheap to clone.
-#[derive(Clone, Debug, Default)]
-pub struct Policy(Arc<[Entry]>);
+/// Completes a message that says what to add to the list.
+const WHERE_TO_ADD: &str = "with `peat-gateway cluster settings --outbound-allow`, or to PEAT_OUTBOUND_ALLOW if the nodes set that";
+
+/// The platform's outbound policy at one moment. The order of its entries doesn't matter. Cheap to clone.
+#[derive(Clone, Debug, Default, Eq)]
+pub struct Policy(Option<Arc<[Entry]>>);
 
 /// What a kind of connection may reach if the platform has set no list.
 #[derive(Clone, Copy, Debug)]
@@ -48,19 +51,18 @@ enum Scope {
 pub enum Denied {
     /// The platform's list doesn't cover the destination.
     #[error(
-        "the outbound policy does not allow {0}; ask a platform administrator to add it to PEAT_OUTBOUND_ALLOW"
+        "the outbound policy does not allow {0}; ask a platform administrator to add it {WHERE_TO_ADD}"
     )]
     NotListed(String),
     /// The host has no public address.
     #[error(
-        "{0} has no public address; to allow it, add it to PEAT_OUTBOUND_ALLOW or set {1} in the node's \
-         configuration"
+        "{0} has no public address; to allow it, add it to the outbound list (`peat-gateway cluster settings \
+         --outbound-allow`), or set {1} in the node's configuration"
     )]
     Private(String, &'static str),
     /// The name leads to the gateway's own machine or link.
     #[error(
-        "{0} resolves to a loopback or link-local address; use the address itself, or add the name to \
-         PEAT_OUTBOUND_ALLOW"
+        "{0} resolves to a loopback or link-local address; use the address itself, or add the name {WHERE_TO_ADD}"
     )]
     Local(String),
 }
@@ -79,19 +81,55 @@ pub enum ResolveError {
 impl Policy {
     /// Builds the policy. Without entries, each kind of connection has its [`Fallback`].
     pub fn new(entries: &[Entry]) -> Self {
-        Self(entries.into())
+        Self((!entries.is_empty()).then(|| entries.into()))
+    }
+
+    /// Returns the policy that allows nothing.
+    pub fn closed() -> Self {
+        Self(Some(Arc::default()))
     }
 
     /// Whether the platform has set a list.
     pub fn is_set(&self) -> bool {
-        !self.0.is_empty()
+        self.0.is_some()
+    }
+
+    /// Returns the part of the policy that applies to an organization.
+    #[must_use]
+    pub fn of(&self, org: &str) -> Self {
+        let own = |all: &[Entry]| all.iter().filter(|one| one.applies_to(org)).cloned().collect();
+        Self(self.0.as_deref().map(own))
+    }
+
+    /// Whether both policies allow an organization the same. Cheap for clones of one policy.
+    pub fn is_same_for(&self, other: &Self, org: &str) -> bool {
+        match self.0.as_ref().zip(other.0.as_ref()) {
+            Some((own, others)) if Arc::ptr_eq(own, others) => true,
+            _ => self.of(org) == other.of(org),
+        }
+    }
+
+    /// Whether an entry that is only for this organization allows a server by its name.
+    pub fn names(&self, org: &str, host: &str, port: u16) -> bool {
+        let name = normalized(host);
+        let mut entries = self.0.as_deref().unwrap_or_default().iter();
+        entries.any(|one| one.is_only_for(org) && one.has_name(&name) && one.has_port(Some(port)))
     }
 
     /// Returns the guard for an organization's connections.
     pub fn guard(&self, org: &str, fallback: Fallback) -> Guard {
-        let own = || self.0.iter().filter(|entry| entry.applies_to(org)).cloned().collect();
-        let scope = if self.is_set() { Scope::Listed(own()) } else { Scope::Unlisted(fallback) };
+        let scope = self.of(org).0.map_or(Scope::Unlisted(fallback), Scope::Listed);
         Guard { scope, proxies: Arc::default() }
+    }
+}
+
+impl PartialEq for Policy {
+    fn eq(&self, other: &Self) -> bool {
+        let covers = |all: &[Entry], part: &[Entry]| part.iter().all(|one| all.contains(one));
+        match self.0.as_ref().zip(other.0.as_ref()) {
+            Some((own, others)) => own == others || (covers(own, others) && covers(others, own)),
+            None => self.is_set() == other.is_set(),
+        }
     }
 }
 
@@ -269,9 +307,24 @@ impl Resolve for Resolver {
 mod tests {
     use super::*;
 
-    fn guard(list: &str, org: &str) -> Guard {
+    fn policy(list: &str) -> Policy {
         let entries: Vec<Entry> = list.split(' ').map(|entry| entry.parse().unwrap()).collect();
-        Policy::new(&entries).guard(org, Fallback::Anywhere)
+        Policy::new(&entries)
+    }
+
+    fn guard(list: &str, org: &str) -> Guard {
+        policy(list).guard(org, Fallback::Anywhere)
+    }
+
+    #[test]
+    fn policies_are_compared_by_meaning() {
+        assert_eq!(policy("public DB.corp.:1"), policy("db.corp:1 public public"));
+        assert_ne!(policy("public db.corp:1"), policy("public db.corp"));
+        assert_ne!(Policy::closed(), Policy::default());
+        let wider = policy("public zenith=db.corp");
+        assert!(wider.is_same_for(&policy("public"), "acme"));
+        assert!(!wider.is_same_for(&policy("public"), "zenith"));
+        assert!(!policy("zenith=public").is_same_for(&Policy::default(), "acme"));
     }
 
     #[test]

@@ -30,7 +30,7 @@ impl Advice {
     };
     pub(crate) const ADDRESS_DENIED: Self = Self {
         cause: "address denied by the outbound policy",
-        remedy: "add the device's address to PEAT_OUTBOUND_ALLOW, or remove the device from static_peers",
+        remedy: "add the device's address to the outbound list, or remove the device from static_peers",
     };
     pub(crate) const WRONG_FORMATION: Self = Self {
         cause: "different formation ID",

@@ -37,6 +37,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use peat_gateway_cluster::Changes;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 use peat_gateway_state::record::Formation;
@@ -90,11 +91,17 @@ async fn observe(work: &LeaderWork, observer: &NodeState) {
     let mut tasks = JoinSet::new();
     let mut admission = Admission::new(observer);
     let mut seen = None;
+    let mut policy = observer.formations.outbound_policy();
     loop {
         let current = *changes.borrow_and_update();
         let newest = current.formations;
         let settings = settings_counter(&current);
         observer.settings.send_if_modified(|known| std::mem::replace(known, settings) != settings);
+        let previous_policy = std::mem::replace(&mut policy, observer.formations.outbound_policy());
+        if policy != previous_policy {
+            // Each organization restarts the formations that the change affects.
+            organizations.values().for_each(|observed| observed.formations.send_modify(|_| {}));
+        }
         let mut reread = false;
         if seen != Some(newest) {
             match query::active_formations(&work.handle.local_view()) {
@@ -109,10 +116,12 @@ async fn observe(work: &LeaderWork, observer: &NodeState) {
                 }
             }
         }
+        // Every write advances some counter, but few of them matter here.
+        let is_relevant =
+            |now: &Changes| settings_counter(now) != settings || now.settings != current.settings;
         tokio::select! {
             () = work.shutdown.cancelled() => break,
-            // Every write advances some counter, but few of them matter here.
-            changed = changes.wait_for(|now| settings_counter(now) != settings) => if changed.is_err() { break },
+            changed = changes.wait_for(is_relevant) => if changed.is_err() { break },
             () = tokio::time::sleep(REREAD_DELAY), if reread => {}
             Some(_) = tasks.join_next() => {}
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_host::causes::chain;
+use peat_gateway_net::guard::Policy;
 use peat_gateway_state::ids::AppId;
 use peat_gateway_state::query;
 use peat_gateway_state::record::Formation;
@@ -184,6 +185,8 @@ impl<J: Journal> Organization<J> {
             mesh_id: formation.mesh_id.clone(),
             created_at: formation.created_at,
             static_peers: formation.static_peers.clone(),
+            outbound: (!formation.static_peers.is_empty())
+                .then(|| self.observer.formations.outbound_policy().of(formation.org_id.as_str())),
             mesh_slot: formation.mesh_slot,
             generation: rotation.as_ref().ok().map(|one| one.generation),
             accepts_previous_secret: rotation.is_ok_and(|one| one.accepts_previous_secret()),
@@ -206,6 +209,9 @@ struct Identity {
     mesh_id: String,
     created_at: u64,
     static_peers: Vec<String>,
+    /// The policy for the static peers, if there are any. An endpoint remembers the addresses that it has dialed, so only
+    /// a new one is sure to stay within a narrower policy.
+    outbound: Option<Policy>,
     mesh_slot: Option<u16>,
     /// The generation of the genesis; `None` if the read failed.
     generation: Option<u64>,

@@ -1,5 +1,7 @@
 //! Roles, API tokens, sessions and approvals, against real nodes.
 
+#[cfg(any(feature = "full", feature = "fips"))]
+mod cluster_settings;
 mod credentials;
 mod denials;
 mod guards;

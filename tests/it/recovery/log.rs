@@ -274,6 +274,31 @@ fn the_log_follows_a_cleanup_and_a_key_rotation_and_ignores_foreign_files() {
     });
 }
 
+#[test]
+fn a_restore_keeps_the_latest_outbound_list() {
+    run(async || {
+        let mut scene = Scene::start().await;
+        let list = |scene: &Scene| {
+            scene.site.cli("cluster settings -o json").json()["outbound_allow"].to_string()
+        };
+        let before = scene.logs();
+        scene.shell("peat-gateway cluster settings --outbound-allow 127.0.0.0/8");
+        scene.wait_logs(|logs| *logs != before).await;
+        scene.shell("peat-gateway snapshot save night.snapshot");
+        let before = scene.logs();
+        scene.shell("peat-gateway cluster settings --outbound-allow 127.0.0.2");
+        scene.wait_logs(|logs| *logs != before).await;
+        scene.restore().await;
+        assert_eq!(list(&scene), r#"["127.0.0.2"]"#);
+
+        // An operator has the last word.
+        scene.shell("peat-gateway cluster settings --outbound-allow 127.0.0.3");
+        scene.shell("peat-gateway cluster release --yes");
+        scene.restart(":").await;
+        assert_eq!(list(&scene), r#"["127.0.0.3"]"#);
+    });
+}
+
 /// The setting is rejected unless this is the FIPS build.
 #[cfg(feature = "fips")]
 #[test]

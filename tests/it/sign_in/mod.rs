@@ -8,6 +8,7 @@ mod cards;
 mod command_line;
 mod controls;
 mod dex;
+mod first_provider;
 #[cfg(feature = "saml-protocol")]
 mod keycloak;
 mod lifecycle;

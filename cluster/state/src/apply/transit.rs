@@ -14,6 +14,7 @@ use crate::keys::kinds::RowKind;
 use crate::keys::{self, OwnedRow};
 use crate::query;
 use crate::query::restore::{predecessors, restore_state};
+use crate::query::security_settings::{PUBLIC_URL, security_settings};
 use crate::record::recovery::RestoreState;
 use crate::record::{
     AuditAction, ClusterKey, MeshIdOwner, Relocation, RelocationPhase, RoleBinding, Successor,
@@ -115,6 +116,11 @@ pub fn arrive(
         overlay.put_record(Space::Cluster, OwnedRow::Successors.key(Some(&org)), &successors)?;
         settings.cluster_id = facts.cluster_id;
         overlay.put_record(Space::Cluster, keys::cluster(ClusterKey::Settings), &settings)?;
+    }
+    // Providers would send this cluster's users back to the source.
+    let mut security = security_settings(overlay)?;
+    if security.remove(PUBLIC_URL).is_some() {
+        overlay.put_record(Space::Cluster, OwnedRow::SecuritySettings.key(None), &security)?;
     }
     let arrived = Relocation { phase: RelocationPhase::Arrived, ..carried };
     overlay.put_record(Space::Cluster, OwnedRow::Relocation.key(Some(&org)), &arrived)?;

@@ -14,3 +14,10 @@ pub struct ChangeSecuritySettings {
     #[n(1)]
     pub encrypted_keys: Option<Vec<u64>>,
 }
+
+impl ChangeSecuritySettings {
+    /// Whether the command sets or resets this setting.
+    pub(crate) fn names(&self, setting: &str) -> bool {
+        self.changes.iter().any(|(name, _)| name == setting)
+    }
+}

@@ -30,7 +30,7 @@
 //!               gaps of the clock, forced resets of the clock, the delivery periods and withheld content of sinks, audit entries that name devices and publications,
 //!               security settings
 //!   version 12  tokens and role bindings that end with a device or a person, missed deletions, withheld content of deleted formations,
-//!               roles and people in the recovery log
+//!               roles and people in the recovery log, the public URL and the outbound list
 //! ```
 //!
 //! # Adding a command or a new form of one
@@ -60,6 +60,7 @@ use super::{
     NotifierUpdate, ReportCoverage, ReportNotifier, SequencedEvent, SetPolicies, SinkUpdate,
     StartJob, TrimPastVersions, TrustChange, UpdateFormation,
 };
+use crate::query::security_settings::{OUTBOUND_ALLOW, PUBLIC_URL};
 use crate::record::{
     GuardedAction, Opening, Peer, SinkFilter, SinkKind, SinkStart, keyless_subject,
 };
@@ -274,6 +275,12 @@ impl Command {
                 encrypted_keys: Some(_),
                 ..
             }) => SAFE_DEFAULTS_FROM,
+            // An older build would store these, and ignore them.
+            Command::ChangeSecuritySettings(c)
+                if c.names(OUTBOUND_ALLOW) || c.names(PUBLIC_URL) =>
+            {
+                SAFE_DEFAULTS_FROM
+            }
             Command::ChangeSecuritySettings(_) => SECURITY_SETTINGS_FROM,
             Command::RecordUptime(_) => UPTIME_FROM,
             Command::SetPolicies(SetPolicies { peat_defaults: Some(_), .. }) => SAFE_DEFAULTS_FROM,

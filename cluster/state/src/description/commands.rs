@@ -17,6 +17,7 @@ use crate::command::{
     SequencedEvent, StartJob, UpdateFormation, UpdateSink,
 };
 use crate::ids::OrgId;
+use crate::query::security_settings::OUTBOUND_ALLOW;
 use crate::record::{AuditAction as Action, FormationStatus, GuardedAction, SinkStart};
 use crate::rejection::truncated;
 
@@ -248,10 +249,12 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
         ChangeDirectory(c) => platform::change_directory(c),
         MoveOrganization(c) => platform::move_organization(c),
         ChangeClock(c) => platform::change_clock(c),
-        ChangeSecuritySettings(_) => {
+        ChangeSecuritySettings(c) => {
+            // Only the nodes can tell whether a list is narrower, so any change counts. A move's snapshot then needs it.
+            let effect = if c.names(OUTBOUND_ALLOW) { EndsAccess } else { Grows };
             let audit = As(Action::ChangeSecuritySettings);
             let target = Target::new(None, "settings");
-            client(Grows, audit.on(target), Role(Operation::UpdateSettings), Never)
+            client(effect, audit.on(target), Role(Operation::UpdateSettings), Never)
         }
         ChangeRecovery(c) => platform::change_recovery(c),
         InitializeCluster(c) => leader(Coordinates, Fence { term: c.term, epoch: None }),

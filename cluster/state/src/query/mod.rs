@@ -135,7 +135,8 @@ pub use rotation::{is_renewable, previous_genesis, renewal_grace, returning_node
 pub use rule::{has_provider, rules, rules_revision};
 pub use sealing::{SealedRow, key_rewrap, node_keys, scan_sealed};
 pub use security_settings::{
-    IdleTimeouts, REQUIRE_FIPS, notice_id, requires_fips, security_settings,
+    IdleTimeouts, OUTBOUND_ALLOW, PUBLIC_URL, REQUIRE_FIPS, notice_id, requires_fips,
+    security_settings,
 };
 pub use sink::{all_sinks, cursor, sink, sink_credentials, sink_history, sinks};
 

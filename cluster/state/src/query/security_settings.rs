@@ -13,6 +13,10 @@ use crate::space::{ReadError, Reader, Space};
 
 /// The name of the setting that requires the FIPS build.
 pub const REQUIRE_FIPS: &str = "require_fips";
+/// The name of the setting that lists what organizations may connect to. Since cluster version 12.
+pub const OUTBOUND_ALLOW: &str = "outbound_allow";
+/// The name of the setting with the URL at which browsers reach the gateway. Since cluster version 12.
+pub const PUBLIC_URL: &str = "public_url";
 
 /// Returns the security settings that don't have their defaults: each name with its value as JSON.
 ///

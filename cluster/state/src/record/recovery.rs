@@ -169,6 +169,9 @@ pub struct RecoveryLog {
     /// All records about roles and people. Since cluster version 12.
     #[n(7)]
     pub access: Option<Vec<AccessDecision>>,
+    /// The cluster's outbound list as JSON, if it has one. Since cluster version 12.
+    #[n(8)]
+    pub outbound_allow: Option<String>,
 }
 
 impl RecoveryLog {

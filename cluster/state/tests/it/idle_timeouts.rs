@@ -79,6 +79,15 @@ fn a_longer_timeout_revives_no_session() {
 }
 
 #[test]
+fn the_public_url_and_the_outbound_list_need_version_twelve() {
+    for name in ["public_url", "outbound_allow"] {
+        let changes = vec![(name.to_owned(), None)];
+        let command = ChangeSecuritySettings { changes, encrypted_keys: None };
+        assert_eq!(Command::ChangeSecuritySettings(command).minimum_version(), 12, "{name}");
+    }
+}
+
+#[test]
 fn security_settings_need_version_eleven() {
     assert_eq!(Cluster::new_at(10).rejected(set(Some(15), None)), code::VERSION_NOT_ENABLED);
 }

@@ -8,8 +8,8 @@ use utoipa::ToSchema;
 use super::formation_settings::decode_stored;
 use crate::SignInMethod;
 
-/// The idle timeouts, the sign-in notice, the classification banner and the FIPS requirement. Null stands for the
-/// default. An update keeps the omitted ones.
+/// The idle timeouts, the sign-in notice, the classification banner, the FIPS requirement, the public URL and the outbound
+/// list. Null stands for the default. An update keeps the omitted ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 #[non_exhaustive]
@@ -29,6 +29,14 @@ pub struct SecuritySettings {
     pub banner_color: Option<String>,
     /// Whether only nodes with the FIPS build may join. Can be set to true only while every member runs that build.
     pub require_fips: Option<bool>,
+    /// The URL at which browsers reach the gateway, such as `https://gateway.example.com`. A node's own
+    /// `identity.public_url` takes precedence. Absent from responses unless it is set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub public_url: Option<String>,
+    /// The only hosts and networks that organizations may connect to: 1 to 256 entries, such as `public` or
+    /// `acme=db.corp:5432`. A node's own `gateway.outbound_allow` takes precedence. Absent from responses unless it is set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outbound_allow: Option<Vec<String>>,
 }
 
 impl SecuritySettings {

@@ -119,7 +119,7 @@ async fn test_new_sink(
 }
 
 /// Validates a sink without saving it or contacting its destination. The organization and the formations in the
-/// filter need not exist yet.
+/// filter need not exist yet. A new destination needs the same permissions as when it is saved.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/validate/sink",

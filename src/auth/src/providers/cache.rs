@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use peat_gateway_keys::{Binding, SecretKind};
+use peat_gateway_net::guard::Policy;
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::Provider;
@@ -12,19 +13,23 @@ use tokio::sync::OnceCell;
 use zeroize::Zeroizing;
 
 use super::verifier::CredentialVerifier;
-use super::{ProviderKind, Providers, StoredProvider, UsedFor};
+use super::{ProviderKind, Providers, Settings, StoredProvider, UsedFor};
 use crate::{Error, Kind, Snapshot, seal_domain};
 
 /// Maximum number of cached providers per node. When full, an arbitrary entry is evicted and rebuilt on demand.
 const CACHED_MAX: usize = 4096;
 
 /// The providers that this node has used.
-#[derive(Default)]
-pub(crate) struct Cache(Mutex<HashMap<ScopedId, Arc<CachedProvider>>>);
+pub(crate) struct Cache {
+    settings: Arc<Settings>,
+    providers: Mutex<HashMap<ScopedId, Arc<CachedProvider>>>,
+}
 
-/// One revision of a provider.
+/// One revision of a provider, with the settings that its verifier is built from.
 pub(super) struct CachedProvider {
     pub(super) described: StoredProvider,
+    policy: Policy,
+    public_url: String,
     verifier: OnceCell<CredentialVerifier>,
 }
 
@@ -36,9 +41,22 @@ impl CachedProvider {
     pub(super) fn kind(&self) -> ProviderKind {
         self.described.definition.protocol.kind()
     }
+
+    /// Whether the verifier would be the same under these settings. Building another one discards the provider's keys.
+    fn suits(&self, settings: &Settings) -> bool {
+        let has_policy =
+            |org: &OrgId| self.policy.is_same_for(&settings.outbound.get(), org.as_str());
+        let has_url =
+            self.kind() != ProviderKind::Saml || self.public_url == settings.public_url.get();
+        has_url && self.name().org.as_ref().is_none_or(has_policy)
+    }
 }
 
 impl Cache {
+    pub(super) fn new(settings: Arc<Settings>) -> Self {
+        Self { settings, providers: Mutex::default() }
+    }
+
     /// Returns the enabled providers of an organization or the platform that are configured for this use.
     pub(super) fn serving(
         &self,
@@ -74,8 +92,10 @@ impl Cache {
     }
 
     pub(super) fn of(&self, record: Provider) -> Result<Arc<CachedProvider>, Error> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = all.get(&record.name).filter(|known| known.described.record == record)
+        let mut all = self.providers.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = all.get(&record.name)
+            && known.described.record == record
+            && known.suits(&self.settings)
         {
             return Ok(known.clone());
         }
@@ -84,6 +104,8 @@ impl Cache {
         }
         let new = Arc::new(CachedProvider {
             described: StoredProvider::read(record)?,
+            policy: self.settings.outbound.get(),
+            public_url: self.settings.public_url.get(),
             verifier: OnceCell::new(),
         });
         all.insert(new.name().clone(), new.clone());

@@ -44,7 +44,7 @@ impl SignIn {
             return Ok(None);
         };
         let id_token = self.providers.session_id_token(call).await;
-        let return_to = format!("{}/_/login", self.providers.settings.public_url);
+        let return_to = format!("{}/_/login", self.providers.settings.public_url.get());
         let verifier = self.providers.verifier(&provider).await?;
         verifier.logout_url(id_token.as_deref().map(String::as_str), &return_to).await
     }

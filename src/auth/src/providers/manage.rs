@@ -29,6 +29,9 @@ impl Providers {
         kind: ProviderKind,
         given: Changes,
     ) -> Result<Reply<StoredProvider>, Error> {
+        // The outbound list may have just been changed through another node.
+        owner(call, Operation::ChangeProvider, org)?;
+        self.store.read_linearizable(call.consistency.min_index).await?;
         let (name, mut definition) = self.define(call, org, id, kind, &given)?;
         let staged = self.stage_large_crls(&name, &mut definition).await?;
         let mut put =

@@ -34,8 +34,10 @@ mod verifier;
 
 use std::sync::Arc;
 
+use peat_gateway_host::live::Live;
 use peat_gateway_identity as identity;
 use peat_gateway_keys::Keyring;
+use peat_gateway_net::guard::Policy;
 use peat_gateway_state::ids::ScopedId;
 
 use cache::Cache;
@@ -58,11 +60,11 @@ use super::store::Store;
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
     /// The URL at which browsers reach the gateway, without a trailing slash.
-    pub public_url: String,
+    pub public_url: Live<String>,
     /// Whether organizations' providers may use private addresses.
     pub allow_private: bool,
     /// The hosts that organizations' providers may reach.
-    pub outbound: peat_gateway_net::guard::Policy,
+    pub outbound: Live<Policy>,
     /// Whether the API listener requests client certificates, or a proxy forwards them.
     pub client_certificates: bool,
     /// How long sessions and API tokens last without a new confirmation from their provider.
@@ -100,10 +102,10 @@ impl Providers {
         Self {
             store,
             keyring,
+            cache: Arc::new(Cache::new(settings.clone())),
             settings,
             authenticator,
             cpu_pool,
-            cache: Arc::default(),
             crls: Arc::default(),
             #[cfg(feature = "saml-protocol")]
             saml_fetches: Arc::default(),
@@ -118,7 +120,7 @@ impl Providers {
 
     /// Returns the public URL of one of a provider's routes: `login`, `callback`, `logout` or `metadata`.
     pub fn url(&self, route: &str, provider: &ScopedId) -> String {
-        format!("{}/session/{route}/{provider}", self.settings.public_url)
+        format!("{}/session/{route}/{provider}", self.settings.public_url.get())
     }
 }
 

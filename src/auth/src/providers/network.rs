@@ -63,9 +63,9 @@ impl Settings {
             .redirect(reqwest::redirect::Policy::none());
         let mut guard = match &name.org {
             Some(org) if self.allow_private => {
-                self.outbound.guard(org.as_str(), Fallback::Anywhere)
+                self.outbound.get().guard(org.as_str(), Fallback::Anywhere)
             }
-            Some(org) => self.outbound.guard(org.as_str(), Fallback::Public(ALLOW_PRIVATE)),
+            Some(org) => self.outbound.get().guard(org.as_str(), Fallback::Public(ALLOW_PRIVATE)),
             None => Guard::unrestricted(),
         };
         if guard.restricts() {

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use peat_gateway_config::Secret;
+use peat_gateway_host::live::Live;
 use peat_gateway_net::guard::Policy;
 use peat_gateway_state::ReadError;
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, NodeId, OrgId};
@@ -148,5 +149,5 @@ pub struct NodeSettings {
     /// The proxy for webhook requests (`PEAT_WEBHOOK_PROXY`).
     pub webhook_proxy: Option<Secret>,
     /// The hosts that organizations may reach.
-    pub outbound: Policy,
+    pub outbound: Live<Policy>,
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use peat_gateway_api_types::SinkRoute;
 use peat_gateway_config::{Environment, Process, Secret};
-use peat_gateway_net::guard::{Fallback, Guard};
+use peat_gateway_host::live::Live;
+use peat_gateway_net::guard::{Fallback, Guard, Policy};
 use peat_gateway_net::proxy_for;
 use reqwest::{Client, ClientBuilder, Proxy, Url};
 use tokio::time::Instant;
@@ -20,6 +21,13 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl NodeSettings {
+    /// Returns the settings with a policy that no longer changes. A destination keeps the policy that it was opened
+    /// with, so whoever keeps one open replaces it when the policy differs from this one.
+    #[must_use]
+    pub fn with_policy(&self, policy: &Policy) -> Self {
+        Self { outbound: Live::fixed(policy.clone()), ..self.clone() }
+    }
+
     /// Returns the guard for an organization's webhooks.
     pub(super) fn webhook_guard(&self, org: &str) -> Guard {
         let fallback = if self.webhook_allow_private {
@@ -27,13 +35,13 @@ impl NodeSettings {
         } else {
             Fallback::Public("PEAT_WEBHOOK_ALLOW_PRIVATE")
         };
-        self.outbound.guard(org, fallback)
+        self.outbound.get().guard(org, fallback)
     }
 
     /// Returns the guard for an organization's brokers and databases. Without a list, the permission to configure such a
     /// sink is the only restriction.
     pub(super) fn server_guard(&self, org: &str) -> Guard {
-        self.outbound.guard(org, Fallback::Anywhere)
+        self.outbound.get().guard(org, Fallback::Anywhere)
     }
 }
 
@@ -155,7 +163,6 @@ impl PeriodicCheck {
 
 #[cfg(test)]
 mod tests {
-    use peat_gateway_net::guard::Policy;
     use peat_gateway_state::ids::OrgId;
 
     use super::*;
@@ -165,7 +172,7 @@ mod tests {
     #[tokio::test]
     async fn a_proxy_is_given_no_name_that_only_its_addresses_could_allow() {
         let node = NodeSettings {
-            outbound: Policy::new(&["10.0.0.0/8".parse().unwrap()]),
+            outbound: Live::fixed(Policy::new(&["10.0.0.0/8".parse().unwrap()])),
             webhook_proxy: Some(Secret::parse("http://127.0.0.1:9").unwrap()),
             ..NodeSettings::default()
         };

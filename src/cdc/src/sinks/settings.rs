@@ -86,6 +86,21 @@ impl Settings {
         checked.map_err(|denied| Invalid::new("", denied.to_string()))
     }
 
+    /// Whether the outbound list names every server of this sink for this organization in particular. The nodes' disks
+    /// and the platform's default brokers are never named.
+    pub fn is_named_for(&self, node: &NodeSettings, org: &str) -> bool {
+        let mut servers = self.kind().hosts();
+        if servers.is_empty() && !matches!(self.target, Target::S3(_)) {
+            return false;
+        }
+        if let Some(url) = self.http_server() {
+            let Some(server) = server_url::server(&url, 0) else { return false };
+            servers.push(server);
+        }
+        let policy = node.outbound.get();
+        servers.iter().all(|(host, port)| policy.names(org, host, *port))
+    }
+
     /// Keeps a connection from being in plaintext only because its settings say nothing about TLS. Those of the `stored`
     /// destination stay as they are.
     ///

@@ -13,7 +13,7 @@ pub(super) fn missing_permissions<'r>(
     of_role: impl Fn(&str) -> &'r [String],
 ) -> Vec<String> {
     let resource = change.resource();
-    let mut needed = permissions(change);
+    let mut needed = permissions(session, change);
     // Nobody can grant a permission that they don't have.
     if let Action::Create(_) = change.action
         && let Spec::RoleBinding(binding) = &resource.spec
@@ -32,7 +32,7 @@ pub(super) fn missing_permissions<'r>(
     needed
 }
 
-fn permissions(change: &Change<'_>) -> Vec<String> {
+fn permissions(session: &SessionView, change: &Change<'_>) -> Vec<String> {
     let resource = change.resource();
     let verb = change.verb();
     let is_update = matches!(change.action, Action::Update(..));
@@ -46,11 +46,14 @@ fn permissions(change: &Change<'_>) -> Vec<String> {
             (is_update && (change.touches("enrollment") || change.touches("enrollment_policy")))
                 .then_some("formation:change-admission"),
         ),
-        Spec::Sink(sink) => (
-            format!("sink:{verb}"),
-            (change.touches_destination() && !matches!(sink.sink_type, Some(SinkType::Webhook(_))))
-                .then_some("sink:reach-inside"),
-        ),
+        Spec::Sink(sink) => {
+            let is_webhook = matches!(sink.sink_type, Some(SinkType::Webhook(_)));
+            // Only the gateway knows which servers the outbound list names for an administrator. Its validation decides.
+            let is_administrator =
+                holds(session, "organization:update", resource.org.as_ref(), None);
+            let reaches_inside = change.touches_destination() && !is_webhook && !is_administrator;
+            (format!("sink:{verb}"), reaches_inside.then_some("sink:reach-inside"))
+        }
         Spec::CollectionPolicies(_) => ("formation:update".to_owned(), None),
         Spec::Setting(setting) => {
             (setting.declaration.permissions[usize::from(resource.org.is_none())].to_owned(), None)

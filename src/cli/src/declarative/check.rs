@@ -98,14 +98,17 @@ pub(super) async fn prepare(
     }
     let mut problems = quotas(desired, live, plan);
     let mut all_secrets = Vec::new();
+    let sets_list = plan.changes.iter().any(Change::changes_outbound_list);
     for change in &mut plan.changes {
+        // The gateway would judge a new destination by the list that the plan replaces.
+        let awaits_list = sets_list && matches!(change.action, Action::Create(_));
         let mut own = guards(&session, change, confirmed);
         own.extend(
             warnings::add_of_setting(change, desired, live).filter(|_| !confirmed.delete_history),
         );
         match SecretValues::read(change) {
             Ok(secrets) => {
-                own.extend(ask_gateway(client, change, &secrets, confirmed).await?);
+                own.extend(ask_gateway(client, change, &secrets, confirmed, awaits_list).await?);
                 all_secrets.push(secrets);
             }
             Err(unreadable) => own.extend(unreadable),
@@ -191,14 +194,15 @@ async fn ask_gateway(
     change: &mut Change<'_>,
     secrets: &SecretValues,
     confirmed: Confirmations,
+    awaits_list: bool,
 ) -> Result<Vec<String>, Failure> {
     let checks = async {
         let problems = if change.declared().is_some() && change.conflict.is_none() {
-            match validate(client, change, secrets, confirmed).await {
+            match validate(client, change, secrets, confirmed, awaits_list).await {
                 Err(Error::Problem { code, detail, .. }) if code == SIMILAR_FIELDS => {
                     change.add_dangers([detail]);
                     change.has_similar_fields = true;
-                    validate(client, change, secrets, confirmed).await?
+                    validate(client, change, secrets, confirmed, awaits_list).await?
                 }
                 problems => problems?,
             }
@@ -229,12 +233,14 @@ async fn validate(
     change: &Change<'_>,
     secrets: &SecretValues,
     confirmed: Confirmations,
+    awaits_list: bool,
 ) -> Result<Vec<String>, Error> {
     let Resource { org, spec } = change.resource();
     let org_id = org.as_deref().unwrap_or_default();
     match spec {
         Spec::Sink(sink) => {
-            let keep_destination = !change.touches_destination() && !change.secrets.sends();
+            let keep_destination =
+                awaits_list || (!change.touches_destination() && !change.secrets.sends());
             let check = |keep_destination| {
                 let body =
                     SinkValidationBody { sink: sink_body(change, sink, secrets), keep_destination };
@@ -265,6 +271,7 @@ async fn validate(
                 })
                 .collect())
         }
+        Spec::Provider(_) if awaits_list && org.is_some() => Ok(Vec::new()),
         // A provider whose settings no longer work can still be disabled.
         Spec::Provider(_)
             if !change.secrets.sends()

@@ -13,7 +13,6 @@ use super::format::{Organization, Policies, Provider, RoleBinding, Sink};
 use super::secret::{CREDENTIALS_PREFIX, References, SecretRef};
 use super::setting::Setting;
 use super::settings::Owner;
-use super::settings::Shape;
 
 /// A kind of resource. A resource refers only to kinds that precede its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -211,7 +210,7 @@ impl Resource {
             (Spec::Organization(_), _)
             | (Spec::Formation(_), "enrollment.adopts_certificates")
             | (Spec::Provider(_), "used_for") => true,
-            (Spec::Setting(setting), _) => setting.declaration.shape == Shape::Patch,
+            (Spec::Setting(setting), _) => setting.declaration.keeps_omitted(path),
             _ => false,
         }
     }

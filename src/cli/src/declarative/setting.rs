@@ -51,15 +51,19 @@ impl Setting {
             };
             let unknown =
                 given.as_object().into_iter().flat_map(Map::keys).find(|name| !is_known(name));
+            let empty = values.iter().find(|(name, value)| {
+                declaration.keeps_omitted(name) && (**value == json!([]) || **value == "")
+            });
             let problem = match (declaration.exists_in(org), &of, unknown) {
                 (false, ..) if org.is_some() => {
                     Some("move it to the settings of `platform`".to_owned())
                 }
                 (false, ..) => Some("move it to the settings of an organization".to_owned()),
                 (true, None, _) => Some(format!("it belongs in {place}")),
-                (true, _, unknown) => {
-                    unknown.map(|name| format!("`{name}` can't be managed in a file"))
-                }
+                (true, _, Some(name)) => Some(format!("`{name}` can't be managed in a file")),
+                (true, _, None) => empty.map(|(name, _)| {
+                    format!("`{name}` must not be empty; omit it to keep it, or remove it with `cluster settings`")
+                }),
             };
             Self {
                 declaration,
@@ -155,6 +159,14 @@ impl Setting {
             && self.values == self.declaration.values(&Value::Null)
     }
 
+    /// Whether `--prune` would change anything.
+    pub(super) fn is_prunable(&self) -> bool {
+        let is_reset = |name: &String| !self.declaration.keeps_omitted(name);
+        self.declaration.is_prunable()
+            && (self.declaration.shape != Shape::Fields
+                || self.changed_values().keys().any(is_reset))
+    }
+
     /// Whether the file removes the secret that the setting consists of.
     pub(super) fn is_removed(&self) -> bool {
         matches!(self.declaration.secrets, Secrets::Only(_))
@@ -199,7 +211,7 @@ impl Setting {
     ) -> Result<Request<Value>, Error> {
         let Declaration { method, update_method, .. } = self.declaration;
         let method = if is_stored { update_method } else { method };
-        let mut body = self.values.clone();
+        let mut body = self.declaration.body(self.values.clone());
         body.extend(secrets);
         let id = self.id(client, org).await?;
         Ok(self.declaration.request(method.clone(), org, id.as_deref()).body(&body))
@@ -216,7 +228,8 @@ impl Setting {
         let request = |method| declaration.request(method, org, id.as_deref());
         Ok(match declaration.shape {
             Shape::Fields | Shape::Patch => {
-                request(declaration.update_method.clone()).body(&declaration.values(&Value::Null))
+                let defaults = declaration.body(declaration.values(&Value::Null));
+                request(declaration.update_method.clone()).body(&defaults)
             }
             Shape::Optional(_) | Shape::Named => request(Method::DELETE),
         })

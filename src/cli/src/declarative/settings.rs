@@ -8,6 +8,7 @@ use peat_gateway_api_types::{
     RenewalGrace, SecuritySettings, SettingsPatch, SinkDecoding, SinkType,
 };
 use peat_gateway_client::Request;
+use peat_gateway_state::query::{OUTBOUND_ALLOW, PUBLIC_URL};
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -105,7 +106,8 @@ macro_rules! settings {
             $secrets:expr, $permissions:expr, $defaults:expr;
     )*) => {
         /// Settings of the platform, of an organization, or of the formation or sink that the entry names. A setting that
-        /// isn't listed has its default, which `--prune` restores, except that an `application_key` is kept.
+        /// isn't listed has its default, which `--prune` restores, except that an `application_key`, the `public_url` and
+        /// `outbound_allow` are kept.
         #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
         #[serde(deny_unknown_fields)]
         pub(super) struct Settings {
@@ -140,9 +142,10 @@ settings! {
     /// The cluster's settings. An omitted one is not managed.
     cluster: SettingsPatch, of Platform, PATCH PATCH "settings", Shape::Patch, Secrets::None, ["settings:update"; 2],
         json!({ "idempotency_retention_ms": null, "journal_retention_ms": null, "upgrade": null });
-    /// The idle timeouts of sessions, the sign-in notice, the classification banner and the FIPS requirement.
+    /// The idle timeouts of sessions, the sign-in notice, the classification banner, the FIPS requirement, the public URL
+    /// and the outbound list. The last two keep their values if they are omitted.
     security: SecuritySettings, of Platform, PATCH PATCH "settings/security", Shape::Fields, Secrets::None,
-        ["settings:update"; 2], SecuritySettings::default();
+        ["settings:update"; 2], security_defaults();
     /// Where the audit log is forwarded.
     audit_forwarding: AuditForwarding, of Either, PUT PATCH "audit/forwarding", Shape::Optional("forwarding"),
         Secrets::Credentials, ["audit:forward"; 2],
@@ -172,6 +175,18 @@ settings! {
     /// Which encoded content a sink receives as JSON.
     decoding: SinkDecoding, of Sink, PUT PUT "decoding", Shape::Fields, Secrets::None,
         ["sink:update"; 2], SinkDecoding::default();
+}
+
+/// The fields of `security` that only `cluster settings` removes. A file that predates them must neither widen the
+/// outbound policy nor break sign-in.
+const KEPT_SECURITY_FIELDS: [&str; 2] = [OUTBOUND_ALLOW, PUBLIC_URL];
+
+fn security_defaults() -> Value {
+    let mut defaults = json!(SecuritySettings::default());
+    for name in KEPT_SECURITY_FIELDS {
+        defaults[name] = Value::Null;
+    }
+    defaults
 }
 
 /// The forwarding of an audit log.
@@ -262,6 +277,18 @@ impl Declaration {
     pub(super) fn is_prunable(&self) -> bool {
         // Not every role that can export can see whether a secret is set, and an export of 0.1.1 doesn't say so.
         self.shape != Shape::Patch && !matches!(self.secrets, Secrets::Only(_))
+    }
+
+    /// Whether a field keeps its value if a file omits it, or the whole setting.
+    pub(super) fn keeps_omitted(&self, field: &str) -> bool {
+        self.shape == Shape::Patch
+            || (self.key == "security" && KEPT_SECURITY_FIELDS.contains(&field))
+    }
+
+    /// Returns the body that writes `values`, without the fields that are to keep theirs.
+    pub(super) fn body(&self, mut values: Map<String, Value>) -> Map<String, Value> {
+        values.retain(|name, value| !(value.is_null() && self.keeps_omitted(name)));
+        values
     }
 
     /// Whether the platform, for `None`, or an organization or its resources can have the setting.

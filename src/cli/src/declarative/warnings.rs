@@ -73,7 +73,11 @@ fn security_dangers(from: &Value, to: &Value) -> Vec<String> {
         values["admin_session_idle_ms"].as_u64().unwrap_or(u64::MAX).min(idle_ms(values))
     };
     let is_removed = |field: &str| from[field].is_string() && !to[field].is_string();
+    let adds_entries = (from["outbound_allow"].as_array())
+        .zip(to["outbound_allow"].as_array())
+        .is_some_and(|(old, new)| new.iter().any(|entry| !old.contains(entry)));
     let dangers = [
+        (adds_entries, "adds entries to the outbound list"),
         (
             idle_ms(to) > idle_ms(from) || admin_idle_ms(to) > admin_idle_ms(from),
             "lets idle sessions last longer",

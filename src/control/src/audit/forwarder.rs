@@ -46,6 +46,7 @@ impl AuditForwarding {
     pub async fn run(self, work: LeaderWork, mut node: NodeSettings, _problems: ProblemRegistry) {
         node.file_sink_root.push(AUDIT_APP_ID);
         let mut tasks = BTreeMap::new();
+        let mut previous_policy = node.outbound.get();
         while work.shutdown.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await.is_some() {
             let forwardings = match work.read(query::forwardings).await {
                 Ok(forwardings) => forwardings,
@@ -54,20 +55,24 @@ impl AuditForwarding {
                     continue;
                 }
             };
+            let policy = node.outbound.get();
             let mut previous = std::mem::take(&mut tasks);
             for forwarding in forwardings {
                 let revision = forwarding.revision;
-                let task = previous.remove(&revision).unwrap_or_else(|| {
+                let chain = chain_name(forwarding.org_id.as_ref());
+                let is_current = policy.is_same_for(&previous_policy, chain);
+                let task = previous.remove(&revision).filter(|_| is_current).unwrap_or_else(|| {
                     let forwarder = Forwarder {
                         work: work.clone(),
                         resource: self.clone(),
-                        node: node.clone(),
+                        node: node.with_policy(&policy),
                         forwarding,
                     };
                     AbortOnDropHandle::new(tokio::spawn(forwarder.run()))
                 });
                 tasks.insert(revision, task);
             }
+            previous_policy = policy;
         }
     }
 }

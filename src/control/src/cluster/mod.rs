@@ -2,6 +2,7 @@
 
 mod clock;
 pub mod members;
+pub mod overrides;
 mod security;
 pub mod settings;
 pub mod status;

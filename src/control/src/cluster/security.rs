@@ -4,10 +4,14 @@ use peat_gateway_api_types::invisible_chars::has_invisible;
 use peat_gateway_api_types::query::NoticeQuery;
 use peat_gateway_api_types::{Banner, SecuritySettings, SignInNotice, Strict, check_ranges};
 use peat_gateway_cluster::{NodeStatus, is_fips_build};
+use peat_gateway_net::allow_list::Entry;
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::query::{notice_id, requires_fips, security_settings};
+use peat_gateway_state::query::{
+    OUTBOUND_ALLOW, PUBLIC_URL, notice_id, requires_fips, security_settings,
+};
 use serde::Deserialize as _;
 use serde_json::{Map, Value};
+use url::Url;
 
 use crate::access::{Operation, Resource, authorize};
 use crate::cluster::settings::ReplicatedSettings;
@@ -18,6 +22,10 @@ use crate::{Call, Error, Kind, Reply, Snapshot};
 const NOTICE_CHARACTERS_MAX: usize = 4000;
 /// Maximum length of the banner's text. A longer one is rejected.
 const BANNER_CHARACTERS_MAX: usize = 120;
+/// Maximum number of entries in the outbound list. A longer list is rejected.
+const OUTBOUND_ENTRIES_MAX: usize = 256;
+/// Maximum length of the public URL, and of an entry of the outbound list. A longer one is rejected.
+const ADDRESS_BYTES_MAX: usize = 400;
 
 impl ReplicatedSettings {
     /// Returns the security settings.
@@ -129,6 +137,38 @@ fn validate(patch: &Map<String, Value>) -> Result<(), Error> {
     if text("banner_color").is_some_and(|color| Banner::parse_color(color).is_none()) {
         let detail = "banner_color must have the form #rrggbb, such as #007a33";
         return Err(invalid("banner_color", detail.to_owned()));
+    }
+    if text(PUBLIC_URL).is_some_and(|url| !is_origin(url)) {
+        let detail = "public_url must be an http or https URL in lowercase, without a path or a default port, such as \
+                      https://gateway.example.com";
+        return Err(invalid(PUBLIC_URL, detail.to_owned()));
+    }
+    patch.get(OUTBOUND_ALLOW).and_then(Value::as_array).map_or(Ok(()), |list| check_outbound(list))
+}
+
+/// Cookies and redirects use absolute paths, and providers compare the URL as it is written.
+fn is_origin(text: &str) -> bool {
+    let is_as_written = |url: Url| {
+        matches!(url.scheme(), "http" | "https")
+            && url.origin().ascii_serialization() == text.strip_suffix('/').unwrap_or(text)
+    };
+    text.len() <= ADDRESS_BYTES_MAX && Url::parse(text).is_ok_and(is_as_written)
+}
+
+fn check_outbound(list: &[Value]) -> Result<(), Error> {
+    if !(1..=OUTBOUND_ENTRIES_MAX).contains(&list.len()) {
+        let detail = format!(
+            "outbound_allow must have 1 to {OUTBOUND_ENTRIES_MAX} entries; set it to null to remove it"
+        );
+        return Err(invalid(OUTBOUND_ALLOW, detail));
+    }
+    for (at, entry) in list.iter().enumerate() {
+        let text = entry.as_str().filter(|text| text.len() <= ADDRESS_BYTES_MAX);
+        if let Err(wrong) = text.unwrap_or_default().parse::<Entry>() {
+            // The entry isn't quoted, because it may be a URL with a password.
+            let detail = format!("entry {} of outbound_allow is {wrong}", at + 1);
+            return Err(invalid(OUTBOUND_ALLOW, detail));
+        }
     }
     Ok(())
 }

@@ -36,6 +36,8 @@ pub enum MemberQuery {
     Diagnostics,
     /// Returns a [`HealthView`].
     Health,
+    /// Returns the node's [`Overrides`](super::overrides::Overrides).
+    Overrides,
 }
 
 /// One response per member.
@@ -44,7 +46,7 @@ pub type Survey<T> = Reply<Vec<MemberResponse<T>>>;
 /// Queries every member for its vitals, backups and diagnostics.
 #[derive(Clone)]
 pub struct Nodes {
-    store: Store,
+    pub(super) store: Store,
     cluster: Arc<dyn Cluster>,
     rejections: RejectionLog,
 }

@@ -19,8 +19,9 @@ mod transfers;
 use std::sync::{Arc, OnceLock};
 
 use peat_gateway_api_types::{EnrollmentBody, FormationSpec, SpecUsage};
+use peat_gateway_host::live::Live;
 use peat_gateway_keys::Keyring;
-use peat_gateway_net::guard;
+use peat_gateway_net::guard::Policy;
 use peat_gateway_state::command::{DeleteFormation, SendDeletions, UpdateFormation};
 use peat_gateway_state::ids::{AppId, PublicKey};
 use peat_gateway_state::outcome::code;
@@ -53,7 +54,7 @@ pub struct Formations {
     mesh_addresses: Arc<MeshAddresses>,
     shared_port: Arc<OnceLock<MeshAddresses>>,
     ports: BoundPorts,
-    outbound: guard::Policy,
+    outbound: Live<Policy>,
     interfaces: Arc<hosts::Interfaces>,
     identities: Arc<joining::Identities>,
     pub(crate) names: NameCache,
@@ -66,7 +67,7 @@ impl Formations {
         mesh_node_name: Arc<str>,
         mesh_addresses: Arc<MeshAddresses>,
         nodes: Nodes,
-        outbound: guard::Policy,
+        outbound: Live<Policy>,
     ) -> Self {
         Self {
             ports: BoundPorts::new(store.clone(), nodes),

@@ -1,6 +1,6 @@
 //! Validates the addresses that the leader dials for a formation.
 
-use peat_gateway_net::guard::{Fallback, Guard, spells_local};
+use peat_gateway_net::guard::{Fallback, Guard, Policy, spells_local};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::query;
 
@@ -9,9 +9,14 @@ use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error};
 
 impl Formations {
+    /// Returns the current outbound policy.
+    pub fn outbound_policy(&self) -> Policy {
+        self.outbound.get()
+    }
+
     /// Returns the guard for the addresses of an organization's static peers.
     pub fn static_peer_guard(&self, org: &OrgId) -> Guard {
-        self.outbound.guard(org.as_str(), Fallback::NoHiddenLocal)
+        self.outbound_policy().guard(org.as_str(), Fallback::NoHiddenLocal)
     }
 
     /// Applies the outbound policy to the peers that the formation doesn't have yet.
@@ -32,7 +37,7 @@ impl Formations {
         for (at, peer) in peers.iter().enumerate().filter(|(_, peer)| !present.contains(peer)) {
             let (host, port) = address(at, peer)?;
             guard.check(host, port).map_err(|denied| invalid(at, &denied.to_string()))?;
-            if !self.outbound.is_set() && spells_local(host) {
+            if !self.outbound_policy().is_set() && spells_local(host) {
                 let resource = Resource::Organization(org.as_str());
                 authorize(&call.caller, Operation::ReachInside, resource).map_err(
                     |mut error| {

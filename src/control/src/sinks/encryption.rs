@@ -1,6 +1,6 @@
 //! Validates a sink's settings and encrypts its credentials before a proposal.
 
-use peat_gateway_api_types::{SinkOptions, SinkType};
+use peat_gateway_api_types::{SinkOptions, SinkType, Target};
 use peat_gateway_cdc::redaction::generate_hash_key;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{
@@ -201,12 +201,12 @@ pub(crate) fn checked_settings(
     stored: Option<&SinkKind>,
     credentials: &mut Option<SinkCredentials>,
 ) -> Result<Settings, Error> {
-    authorize_destination(call, org, given.name())?;
     if options.aws_node_identity {
         // The nodes' identity may reach what belongs to other organizations, or the cluster's backups.
         authorize(&call.caller, Operation::ReachInside, Resource::Platform)?;
     }
     let mut settings = normalized(given, options, credentials)?;
+    authorize_servers(node, call, org, &settings)?;
     secure_by_default(&mut settings, stored)?;
     check_destination(node, org, &settings)?;
     Ok(settings)
@@ -255,6 +255,30 @@ fn invalid_options(invalid: Invalid) -> Error {
 
 fn invalid_type(kind: &str, invalid: Invalid) -> Error {
     invalid_field(code::INVALID_SINK_TYPE, &format!("/sink_type/{kind}"), invalid)
+}
+
+/// Like [`authorize_destination`], but an organization's administrator may also use the servers that the outbound list
+/// names for the organization.
+pub(super) fn authorize_servers(
+    node: &NodeSettings,
+    call: &Call,
+    org: &str,
+    settings: &Settings,
+) -> Result<(), Error> {
+    let is_administrator =
+        call.caller.may(Operation::UpdateOrganization, Resource::Organization(org));
+    if is_administrator && settings.is_named_for(node, org) {
+        return Ok(());
+    }
+    authorize_destination(call, org, settings.sink_type().name()).map_err(|mut error| {
+        if is_administrator && !matches!(settings.target, Target::File(_)) {
+            error.detail = format!(
+                "{error}; or ask a platform administrator to add each of the sink's servers to the outbound list by \
+                 name, as {org}=HOST:PORT"
+            );
+        }
+        error
+    })
 }
 
 /// Authorizes sending data to this kind of destination, beyond the permission to create or update a sink.

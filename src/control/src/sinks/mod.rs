@@ -181,6 +181,8 @@ impl Sinks {
         org: &OrgId,
         new: &mut SinkRequest,
     ) -> Result<(Settings, Option<SecretText>), Error> {
+        // The outbound list may have just been changed through another node.
+        self.store.read_linearizable(call.consistency.min_index).await?;
         let node = &self.sink_settings;
         let given = new.take_destination();
         let options = new.spec.options.take().unwrap_or_default();

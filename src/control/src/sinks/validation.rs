@@ -6,7 +6,9 @@ use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 use peat_gateway_state::record::Sink;
 
-use super::encryption::{check_destination, complete_with_hash_key, normalized, secure_by_default};
+use super::encryption::{
+    authorize_servers, check_destination, complete_with_hash_key, normalized, secure_by_default,
+};
 use super::filter::check_collections;
 use super::payload::PayloadSettings;
 use super::request::SinkRequest;
@@ -49,6 +51,9 @@ impl Sinks {
         }
         if !keep_destination {
             secure_by_default(&mut settings, stored.as_ref().map(|sink| &sink.sink_type))?;
+            if stored.is_none_or(|sink| !has_target(&sink, &settings)) {
+                authorize_servers(&self.sink_settings, call, org, &settings)?;
+            }
             check_destination(&self.sink_settings, org, &settings)?;
             complete_with_hash_key(credentials, None, &settings, payload.hashes())?;
         }
@@ -73,4 +78,8 @@ impl Sinks {
         };
         Ok(sinks.iter().find(has_name).or_else(|| sinks.iter().find(has_destination)).cloned())
     }
+}
+
+fn has_target(sink: &Sink, settings: &Settings) -> bool {
+    Settings::read(&sink.sink_type).is_ok_and(|stored| stored.target == settings.target)
 }

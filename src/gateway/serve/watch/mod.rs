@@ -19,6 +19,7 @@ mod problems;
 mod providers;
 mod quotas;
 mod rotations;
+mod settings;
 mod sinks;
 mod tokens;
 mod unmatched_people;
@@ -32,6 +33,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use peat_gateway_api::ServerCertificate;
 use peat_gateway_backup::BackupControl;
 use peat_gateway_cluster::Handle;
+use peat_gateway_control::cluster::vitals::Nodes;
 use peat_gateway_control::devices::Devices;
 use peat_gateway_control::documents::Documents;
 use peat_gateway_control::documents::completeness::Completeness;
@@ -54,6 +56,7 @@ pub(super) struct Context {
     pub devices: Devices,
     pub documents: Documents,
     pub keys: Keys,
+    pub nodes: Nodes,
     pub backups: Option<Arc<BackupControl>>,
     /// The keys that the configuration names.
     pub configured_keys: Option<Keyring>,
@@ -85,6 +88,7 @@ pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
     tasks.spawn(presence::watch(context.clone()));
     tasks.spawn(quotas::watch(context.clone()));
     tasks.spawn(rotations::watch(context.clone()));
+    tasks.spawn(settings::watch(context.clone()));
     tasks.spawn(sinks::watch(context.clone()));
     tasks.spawn(tokens::watch(context.clone()));
     tasks.spawn(unmatched_people::watch(context.clone()));

@@ -15,7 +15,8 @@ pub enum Scope {
 pub enum Concern {
     /// The nodes and their configuration. `cluster verify` waits for it to be resolved.
     Nodes,
-    /// What people, devices, identity providers or destinations do. Healthy nodes can have it.
+    /// What people, devices, identity providers or destinations do, or what a rolling restart passes through. Healthy
+    /// nodes can have it.
     Usage,
 }
 
@@ -207,6 +208,10 @@ impl ProblemKind {
         /// A rollout is waiting for a pod.
         ROLLOUT = "rollout", Cluster, Nodes, "cluster:read", "/cluster", ["RolloutWaiting"],
             "A rollout is waiting for a pod", "see `peat-gateway cluster status`";
+        /// The nodes' own public URLs or outbound lists differ from each other, or from the cluster's.
+        SETTINGS_CONFLICT = "settings_conflict", Cluster, Usage, "cluster:read", "/cluster", [],
+            "The nodes and the cluster disagree about a setting",
+            "set it with `peat-gateway cluster settings`, and remove it from the nodes' configuration or make it the same there";
         /// Devices have exceeded their contact interval.
         SILENT_DEVICES = "silent_devices", Cluster, Usage, "certificate:read", "/devices?filter=state:silent", ["DevicesSilent"],
             "A device is silent", "check the device, or mute or retire it with `peat-gateway device`";

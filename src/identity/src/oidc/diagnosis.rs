@@ -301,7 +301,8 @@ fn check_protocol(metadata: &Metadata, redirect_uri: &str) -> Vec<Finding> {
     }
     if parse_secure_url(redirect_uri).is_err() {
         findings.push(Finding::warning(format!(
-            "most providers reject the redirect URI {redirect_uri}, because it doesn't use https: set PEAT_PUBLIC_URL"
+            "most providers reject the redirect URI {redirect_uri}, because it doesn't use https: set the public URL \
+             with `peat-gateway cluster settings --public-url`"
         )));
     }
     findings

@@ -27,7 +27,8 @@ impl Checker {
         ));
         if parse_secure_url(&self.acs_url).is_err() {
             findings.push(Finding::warning(format!(
-                "most providers don't post responses to a URL without TLS, such as {}: set PEAT_PUBLIC_URL to an https URL",
+                "most providers don't post responses to a URL without TLS, such as {}: set an https URL with \
+                 `peat-gateway cluster settings --public-url`",
                 self.acs_url
             )));
         }

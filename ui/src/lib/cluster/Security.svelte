@@ -1,4 +1,4 @@
-<!-- @component The cluster's idle timeouts, sign-in notice, classification banner and FIPS requirement. -->
+<!-- @component The cluster's idle timeouts, sign-in notice, classification banner, FIPS requirement, public URL and outbound list. -->
 <script lang="ts">
   import { read } from '#lib/api/cache.ts';
   import { send } from '#lib/api/client.ts';
@@ -24,6 +24,8 @@
     banner_text: form.optional('banner_text') ?? null,
     banner_color: form.optional('banner_color') ?? null,
     require_fips: form.flag('require_fips'),
+    public_url: form.optional('public_url') ?? null,
+    outbound_allow: form.optional('outbound_allow') ? form.list('outbound_allow') : null,
   });
 
   function edit(settings: Schemas['SecuritySettings']): Act {
@@ -39,6 +41,7 @@
           ...toValues(settings),
           session_idle_ms: timeOf(settings.session_idle_ms),
           admin_session_idle_ms: timeOf(settings.admin_session_idle_ms),
+          outbound_allow: settings.outbound_allow?.join('\n') ?? '',
         },
         fields: [
           { name: 'session_idle_ms', label: 'Idle timeout', placeholder: '30 min', half: true },
@@ -58,6 +61,17 @@
           { name: 'banner_text', label: 'Banner', hint: 'Marks every page and export.', half: true },
           { name: 'banner_color', label: 'Banner color', hint: 'Such as #007a33.', half: true },
           { name: 'require_fips', label: 'Admit only nodes with the FIPS build', kind: 'check' },
+          {
+            name: 'public_url',
+            label: 'Public URL',
+            hint: "Where browsers reach the gateway. A node's own configuration overrides it.",
+          },
+          {
+            name: 'outbound_allow',
+            label: 'Outbound list',
+            kind: 'lines',
+            hint: "What organizations may connect to, one entry per line, such as public or acme=db.corp:5432. Empty removes the list. A node's own configuration overrides it.",
+          },
         ],
       },
       async run(form, base) {
@@ -85,6 +99,10 @@
       <dd>{settings.banner_text ?? 'none'}</dd>
       <dt>FIPS build</dt>
       <dd>{settings.require_fips ? 'required' : 'not required'}</dd>
+      <dt>Public URL</dt>
+      <dd>{settings.public_url ?? 'not set'}</dd>
+      <dt>Outbound list</dt>
+      <dd>{settings.outbound_allow?.join(', ') ?? 'not set'}</dd>
     </dl>
   </Part>
 {/if}

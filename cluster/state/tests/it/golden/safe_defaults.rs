@@ -42,6 +42,8 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add("keeps-history", &deletion);
     let log = RecoveryLog { requires_fips: Some(true), ..RecoveryLog::default() };
     samples.add("requires-fips", &log);
+    let log = RecoveryLog { outbound_allow: Some(r#"["a"]"#.into()), ..RecoveryLog::default() };
+    samples.add("outbound-allow", &log);
     let provider = crate::callers::id("acme:login");
     let subjects = [
         AccessSubject::Role(crate::callers::id("acme:B")),

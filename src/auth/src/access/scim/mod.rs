@@ -5,6 +5,7 @@ mod trust;
 mod writing;
 
 use crate::service::{expiry_time, has_moved, organization_moved};
+use peat_gateway_host::live::Live;
 use peat_gateway_scim::{Attributes, Query, ResourceType};
 use peat_gateway_state::command::ChangeLifecycle;
 use peat_gateway_state::ids::ScopedId;
@@ -34,7 +35,7 @@ pub struct ScimEndpoint {
 pub struct Scim {
     store: Store,
     authenticator: Authenticator,
-    public_url: String,
+    public_url: Live<String>,
 }
 
 /// An authenticated SCIM request, which can reach only its provider's directory.
@@ -48,7 +49,11 @@ pub struct ScimRequest {
 }
 
 impl Scim {
-    pub(crate) fn new(store: Store, authenticator: Authenticator, public_url: String) -> Self {
+    pub(crate) fn new(
+        store: Store,
+        authenticator: Authenticator,
+        public_url: Live<String>,
+    ) -> Self {
         Self { store, authenticator, public_url }
     }
 
@@ -146,7 +151,7 @@ impl Scim {
     }
 
     fn url(&self, provider: &ScopedId) -> String {
-        format!("{}/scim/v2/{provider}", self.public_url)
+        format!("{}/scim/v2/{provider}", self.public_url.get())
     }
 }
 

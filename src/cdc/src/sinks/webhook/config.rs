@@ -35,10 +35,11 @@ impl Kind for WebhookSink {
         let is_private = host == "localhost"
             || host.ends_with(".localhost")
             || host.parse().is_ok_and(|address| !is_public(address));
-        if is_private && !node.webhook_allow_private && !node.outbound.is_set() {
+        if is_private && !node.webhook_allow_private && !node.outbound.get().is_set() {
             return Err(server_url::invalid(
                 "must not point to a loopback, link-local, private or other special-purpose address; \
-                 to allow it, add it to PEAT_OUTBOUND_ALLOW or set PEAT_WEBHOOK_ALLOW_PRIVATE",
+                 to allow it, add it to the outbound list (`peat-gateway cluster settings --outbound-allow`), or \
+                 set PEAT_WEBHOOK_ALLOW_PRIVATE",
             ));
         }
         if self.batch_max.is_some() && self.format == Some(WebhookFormat::CloudeventsBinary) {

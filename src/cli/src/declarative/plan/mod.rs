@@ -185,6 +185,11 @@ impl<'s> Change<'s> {
         })
     }
 
+    /// Returns whether the change sets the cluster's outbound list.
+    pub(super) fn changes_outbound_list(&self) -> bool {
+        matches!(self.resource().spec, Spec::Setting(_)) && self.touches("outbound_allow")
+    }
+
     /// Returns whether a sink's type or the options of its destination change.
     pub(super) fn touches_destination(&self) -> bool {
         let options = ["kafka", "nats", "file", "s3", "aws_node_identity"];
@@ -241,6 +246,8 @@ impl<'s> Change<'s> {
         match self.action {
             // Enabling the rule any earlier would block the remaining changes.
             _ if matches!(resource.spec, Spec::TwoPersonRule(true)) => (true, i8::MAX, true),
+            // Providers, sinks and static peers may need the new list.
+            _ if self.changes_outbound_list() => (false, i8::MIN, false),
             Action::Delete(_) => (true, -(resource.kind() as i8), denies),
             _ => (false, resource.kind() as i8, !denies),
         }
@@ -253,8 +260,7 @@ fn is_prunable(stored: &Stored, desired: &Desired) -> bool {
     let Spec::Setting(setting) = &stored.resource.spec else { return true };
     let is_kept =
         |owner: Key| desired.get(&owner).is_some() || !desired.covered.contains(&owner.scope);
-    setting.declaration.is_prunable()
-        && setting.owner(stored.resource.org.as_deref()).is_none_or(is_kept)
+    setting.is_prunable() && setting.owner(stored.resource.org.as_deref()).is_none_or(is_kept)
 }
 
 /// Returns whether a setting has the value that a new organization starts with.

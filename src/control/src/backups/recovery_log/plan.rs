@@ -33,6 +33,8 @@ pub(super) struct Plan<'s> {
     pub read_to: Option<u64>,
     /// Whether the state must start to require the FIPS build.
     pub lacks_fips_requirement: bool,
+    /// The outbound list to set, as JSON.
+    pub outbound_allow: Option<&'s str>,
     /// The other clusters whose logs are replayed.
     pub adopted: Vec<ClusterId>,
     /// The other clusters whose logs aren't replayed, and need an operator.
@@ -88,6 +90,7 @@ impl<'s> Plan<'s> {
             && inherited.is_some_and(|file| {
                 file.requires_fips == Some(true) && expected.is_news(file.written_at)
             });
+        plan.outbound_allow = inherited.and_then(|file| expected.later_outbound_list(file));
         for file in files {
             let source = expected.source(file);
             plan.records.extend(file.records.iter().map(|record| (record, source)));

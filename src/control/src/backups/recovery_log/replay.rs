@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_state::command::ChangeRecovery;
 use peat_gateway_state::outcome::code::VERSION_NOT_ENABLED;
-use peat_gateway_state::query::REQUIRE_FIPS;
+use peat_gateway_state::query::{OUTBOUND_ALLOW, REQUIRE_FIPS};
 use peat_gateway_state::record::{RecoveryLog as Content, Sighting};
 use peat_gateway_state::{Actor, Envelope, Reader, query};
 
@@ -153,7 +153,10 @@ impl Replayer {
         let mut failure = None;
         // This comes first, so that the keys of the replayed rotations don't count as older than the requirement.
         if plan.lacks_fips_requirement {
-            require_fips(&self.checkpoints).await?;
+            set_security(&self.checkpoints, REQUIRE_FIPS, "true").await?;
+        }
+        if let Some(list) = plan.outbound_allow {
+            failure = rejection(set_security(&self.checkpoints, OUTBOUND_ALLOW, list).await)?;
         }
         for &(record, source) in &plan.records {
             if is_missing(store.read_local().await?.reader(), record, source)? {
@@ -172,21 +175,7 @@ impl Replayer {
 
     /// Proposes a record. Returns why it is rejected, because one organization's record must not block the others'.
     async fn replay(&self, change: ChangeRecovery) -> Result<Option<Diagnosis>, Error> {
-        match propose(self.store(), self.store().node_actor(), change).await {
-            Ok(()) => Ok(None),
-            Err(error) if matches!(error.kind, Kind::Unavailable | Kind::UnknownOutcome) => {
-                Err(error)
-            }
-            Err(error) => {
-                let cause = format!("could not replay a record of the recovery log: {error}");
-                let remedy = if error.code == VERSION_NOT_ENABLED {
-                    "run `peat-gateway cluster release`, which upgrades a restored cluster first, or finalize the upgrade"
-                } else {
-                    "wait for the next attempt"
-                };
-                Ok(Some(Diagnosis::new(cause, remedy)))
-            }
-        }
+        rejection(propose(self.store(), self.store().node_actor(), change).await)
     }
 
     /// Makes the replayed clusters predecessors. Before the release, a replacement could still turn out to be a rehearsal.
@@ -215,8 +204,29 @@ impl Replayer {
     }
 }
 
-async fn require_fips(Checkpoints { store, keyring, .. }: &Checkpoints) -> Result<(), Error> {
-    let changes = [(REQUIRE_FIPS.to_owned(), Some(true.to_string()))].into();
+/// Returns why a proposal was rejected. Fails if the cluster is unavailable, or the outcome is unknown.
+fn rejection(proposed: Result<(), Error>) -> Result<Option<Diagnosis>, Error> {
+    match proposed {
+        Ok(()) => Ok(None),
+        Err(error) if matches!(error.kind, Kind::Unavailable | Kind::UnknownOutcome) => Err(error),
+        Err(error) => {
+            let cause = format!("could not replay a record of the recovery log: {error}");
+            let remedy = if error.code == VERSION_NOT_ENABLED {
+                "run `peat-gateway cluster release`, which upgrades a restored cluster first, or finalize the upgrade"
+            } else {
+                "wait for the next attempt"
+            };
+            Ok(Some(Diagnosis::new(cause, remedy)))
+        }
+    }
+}
+
+async fn set_security(
+    Checkpoints { store, keyring, .. }: &Checkpoints,
+    name: &str,
+    json: &str,
+) -> Result<(), Error> {
+    let changes = [(name.to_owned(), Some(json.to_owned()))].into();
     let command = Keys::new(store.clone(), keyring.clone()).security_command(changes).await?;
     store.propose_envelope(&Envelope::new(store.node_actor(), command)).await.map(drop)
 }

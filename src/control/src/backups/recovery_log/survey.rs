@@ -23,6 +23,7 @@ pub(super) struct Expectation {
     pub horizon: Horizon,
     pub is_held: bool,
     pub requires_fips: bool,
+    outbound_allow: Option<String>,
     pub state: RestoreState,
     /// This cluster and its predecessors.
     pub known: Vec<ClusterId>,
@@ -52,6 +53,7 @@ impl Expectation {
             horizon: Horizon::read(reader)?,
             is_held: is_held(reader)?,
             requires_fips: requires_fips(reader)?,
+            outbound_allow: query::security_settings(reader)?.remove(query::OUTBOUND_ALLOW),
             state: restore_state(reader)?,
             known,
             recorded: recovery_destinations(reader)?,
@@ -68,6 +70,16 @@ impl Expectation {
     /// Whether a log that was written at this Unix time in ms is one that the state waits for.
     pub(super) fn is_news(&self, written_at: u64) -> bool {
         self.state.awaits_log || (self.is_held && self.state.replayed_to < Some(written_at))
+    }
+
+    /// Returns a file's outbound list, if it replaced the one in the backup. The removal of a list is never replayed.
+    pub(super) fn later_outbound_list<'f>(&self, file: &'f Content) -> Option<&'f str> {
+        let is_later = self.is_held
+            && self.is_news(file.written_at)
+            && self.backup.is_some_and(|backup| backup.as_of <= file.written_at)
+            && !self.precedes_move(file);
+        let list = file.outbound_allow.as_deref();
+        list.filter(|_| is_later && file.outbound_allow != self.outbound_allow)
     }
 
     /// Returns the destinations to scan. A cluster in service needs those of other nodes only once after it starts.

@@ -164,6 +164,7 @@ impl Writer {
                 access: (!access.is_empty()).then(|| access.values().cloned().collect()),
                 began_at,
                 requires_fips: requires_fips(reader)?.then_some(true),
+                outbound_allow: query::security_settings(reader)?.remove(query::OUTBOUND_ALLOW),
                 ..Content::default()
             };
             Ok((records, access, content))
@@ -245,6 +246,7 @@ impl Written {
             && old.sightings == new.sightings
             && old.destinations == new.destinations
             && old.requires_fips == new.requires_fips
+            && old.outbound_allow == new.outbound_allow
             && old.written_at.abs_diff(new.written_at) < REWRITE_INTERVAL_MS
             && self.keys == *keys
     }

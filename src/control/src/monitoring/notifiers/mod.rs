@@ -19,6 +19,7 @@ use peat_gateway_api_types::{
 use peat_gateway_cdc::attempt_log;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{Destination, NodeSettings, OpenContext, Settings, Target};
+use peat_gateway_host::live::Live;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::{chain_name, chain_target};
@@ -70,7 +71,7 @@ pub struct Notifiers {
     sink_settings: Arc<NodeSettings>,
     access_log: AccessLog,
     /// The gateway's address, for links in messages.
-    public_url: Arc<str>,
+    public_url: Live<String>,
 }
 
 impl Notifiers {
@@ -80,9 +81,9 @@ impl Notifiers {
         nodes: Nodes,
         sink_settings: Arc<NodeSettings>,
         access_log: AccessLog,
-        public_url: &str,
+        public_url: Live<String>,
     ) -> Self {
-        Self { store, keyring, nodes, sink_settings, access_log, public_url: public_url.into() }
+        Self { store, keyring, nodes, sink_settings, access_log, public_url }
     }
 
     /// Lists the current problems in `scope` that the caller may see. Without an organization, those of the cluster and

@@ -74,9 +74,10 @@ impl Notifiers {
         if has_platform {
             entries.extend(problems::of_members(&self.nodes, registry).await?);
         }
+        let public_url = self.public_url.get();
         let mut collected = BTreeMap::<_, Vec<_>>::new();
         for entry in entries.into_iter().filter(|entry| entry.details.quiet_until <= unix_ms()) {
-            let problem = notified(entry, &self.public_url);
+            let problem = notified(entry, &public_url);
             collected.entry(problem.org_id.clone()).or_default().push(problem);
         }
         Ok(Arc::new(collected))
