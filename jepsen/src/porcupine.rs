@@ -110,8 +110,14 @@ fn compile(directory: &Path, program: &Path) -> Result<PorcupineBuild> {
     for (name, text) in SOURCES {
         std::fs::write(directory.join(name), text)?;
     }
-    let go =
-        |arguments: &[&str]| Command::new("go").args(arguments).current_dir(directory).output();
+    let go = |arguments: &[&str]| {
+        // conda-forge's Go otherwise doesn't fetch the version that go.mod requires.
+        Command::new("go")
+            .env("GOTOOLCHAIN", "auto")
+            .args(arguments)
+            .current_dir(directory)
+            .output()
+    };
     // The library fails to build without a network or with an old Go, but an error in our own source is a bug.
     let library = go(&["build", "github.com/anishathalye/porcupine"])?;
     if !library.status.success() {
