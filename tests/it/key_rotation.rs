@@ -292,5 +292,5 @@ fn secrets_move_between_providers_and_each_previous_one_can_be_removed() {
 #[test]
 fn page_on_keys_runs_as_written() {
     let directory = tempfile::tempdir().expect("a directory");
-    run_page_in("keys.md", directory.path(), &[("PEAT_DRAIN_LEAD_MS", "0")]);
+    run_page_in("../reference/by-hand/keys.md", directory.path(), &[("PEAT_DRAIN_LEAD_MS", "0")]);
 }

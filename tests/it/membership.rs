@@ -162,12 +162,12 @@ fn getting_started_page_runs_as_written() {
 
 #[test]
 fn page_on_bootstrapping_a_cluster_runs_as_written() {
-    run_page("bootstrap.md");
+    run_page("../reference/by-hand/bootstrap.md");
 }
 
 #[test]
 fn page_on_adding_replacing_and_removing_nodes_runs_as_written() {
-    run_page("members.md");
+    run_page("../reference/by-hand/members.md");
 }
 
 /// Runs the commands in a page's console blocks with prompt promotions.

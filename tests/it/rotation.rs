@@ -175,5 +175,5 @@ fn admin_token_is_replaced_without_a_restart_and_without_a_gap() {
 #[test]
 fn page_on_certificates_runs_as_written() {
     let directory = tempfile::tempdir().expect("a directory");
-    run_page_in("certificates.md", directory.path(), &[]);
+    run_page_in("../reference/by-hand/certificates.md", directory.path(), &[]);
 }

@@ -115,7 +115,7 @@ impl Life {
         self.wait_healthy().await;
     }
 
-    async fn loses_its_only_disk(&mut self, restore: &str, release: &str) {
+    async fn loses_its_only_disk(&mut self, release: &str) {
         self.follow("peat-gateway cluster backups --now");
         self.first.lose_disk();
         self.first.power_on(&self.network);
@@ -128,7 +128,9 @@ impl Life {
         .await;
         self.first.shut_down();
         fs::rename(self.first.data(), self.network.directory.join("empty")).expect("a directory");
-        self.follow(restore);
+        self.follow(
+            "peat-gateway snapshot restore /mnt/backups --data-dir /var/lib/peat-gateway/data",
+        );
         self.first.boot(&self.network).await;
         self.follow(release);
         self.delivers("unit-2", "log:restored").await;
@@ -176,8 +178,11 @@ impl Life {
 #[test]
 fn one_box_keeps_its_devices_and_documents_through_its_whole_life() {
     run(async || {
-        let [_, _, check, lifetime, _, check_grown, _, restore, release] =
-            blocks(GUIDE).try_into().expect("nine sets of commands");
+        let [_, _, check, lifetime] = blocks(GUIDE).try_into().expect("four sets of commands");
+        let [_, _, _, check_grown, ..] = &blocks("change-cluster.md")[..] else {
+            panic!("too few blocks")
+        };
+        let [.., release] = &blocks("lost-site.md")[..] else { panic!("no blocks") };
         let directory = tempfile::tempdir().expect("a directory");
         let hosts = ["127.0.0.1", "127.0.0.2"].map(str::to_owned);
         certificates::generate(directory.path(), &hosts).expect("the certificates");
@@ -206,9 +211,9 @@ fn one_box_keeps_its_devices_and_documents_through_its_whole_life() {
         life.is_switched_off_for_a_month().await;
         life.boots_with_a_flat_battery().await;
         life.changes_its_address().await;
-        life.loses_its_only_disk(&restore, &release).await;
+        life.loses_its_only_disk(release).await;
         let _others = life.grows().await;
-        life.follow(&check_grown);
+        life.follow(check_grown);
         life.loses_the_first_disk().await;
     });
 }

@@ -72,8 +72,8 @@ fn three_servers_end_with_a_verified_cluster_a_delivered_document_and_a_backup()
         for server in &site.servers {
             server.run("ls /var/lib/peat-gateway/backups/*.snapshot; test ! -e /var/lib/peat-gateway/data/kek");
             let modes = server
-                .run("cd /etc/peat-gateway; stat -c '%U:%G %a' kek *-token *.key config.toml");
-            assert_eq!(modes.stdout, "root:peat-gateway 640\n".repeat(6));
+                .run("cd /etc/peat-gateway; stat -c '%U:%G %a' kek *-token *.key recovery-key config.toml");
+            assert_eq!(modes.stdout, "root:peat-gateway 640\n".repeat(7));
         }
         let anonymous = "HOME=/none peat-gateway org list --url https://gw-2.example.com:8080 \
                          --ca acme/api-ca.pem";
@@ -112,8 +112,12 @@ fn one_box_grows_to_three_and_never_creates_a_second_cluster() {
     let name = "one_box_grows_to_three_and_never_creates_a_second_cluster";
     scenario(&format!("{}::{name}", module_path!()), 3, |network| async move {
         let [_, start, _, _, device, read_sink, _] = three_nodes();
-        let [prepare, verify, check, _, grow, verify_grown, restart, _, _] =
-            blocks("one-box.md").try_into().expect("nine sets of commands");
+        let [prepare, verify, check, _] =
+            blocks("one-box.md").try_into().expect("four sets of commands");
+        let [copy, install, restart, verify_grown, grow, ..] = &blocks("change-cluster.md")[..]
+        else {
+            panic!("too few sets of commands");
+        };
         let site = Site::boot(&network);
         let operator = &site.operator;
         let first = &site.servers[0];
@@ -128,12 +132,14 @@ fn one_box_grows_to_three_and_never_creates_a_second_cluster() {
         let alone = operator.try_run("peat-gateway cluster verify --voters 3 --wait 0").failed(1);
         assert!(alone.contains("the number of voters is 1, not 3"), "{alone}");
 
-        operator.run(&grow);
+        operator.run(grow);
+        operator.run(copy);
         site.servers[1].run(&start);
         site.servers[2].run(&start);
-        operator.run(&verify_grown);
-        first.run(&restart);
-        operator.run(&verify_grown);
+        operator.run(verify_grown);
+        first.run(install);
+        first.run(restart);
+        operator.run(verify_grown);
         assert_eq!(json(&site, "cluster status")["cluster_id"], cluster);
         let documents = "document list field --org acme --url https://gw-3.example.com:8080";
         assert!(json(&site, documents).to_string().contains("notes:first"));
@@ -214,14 +220,21 @@ fn the_installer_loses_neither_a_key_nor_a_change_on_the_node() {
         );
         let new = r#"kek_file = "/etc/peat-gateway/kek-2""#;
         configure(&format!(r#"{new}\nkek_previous_file = "/etc/peat-gateway/kek""#));
-        send("rotated", "--from adopted --kek-file kek-2");
+        send("unaware", "--kek-file kek-2");
         rejects("--force", "/etc/peat-gateway/kek is another");
         configure(new);
+        server.run("mv prepared unaware");
+        send("rotated", "--from adopted --kek-file kek-2");
         server.run("mv prepared rotated");
         send("outdated", "--from adopted");
         rejects("--force", "/etc/peat-gateway/kek-2 is another");
-        server.run("sh rotated/install --force; cmp /etc/peat-gateway/kek /etc/peat-gateway/kek-2");
+        server.run("sh unaware/install --force; cmp /etc/peat-gateway/kek /etc/peat-gateway/kek-2");
         assert_eq!(server.run("cat /etc/peat-gateway/kek.retired-*").stdout, old_key);
+        server.run("sh rotated/install; cmp /etc/peat-gateway/kek /etc/peat-gateway/kek-2");
+        assert_eq!(server.run("cat /etc/peat-gateway/kek-previous").stdout, old_key);
+        // Older backups need that key, so no later directory may lack it.
+        let error = server.try_run("sh unaware/install --force").failed(1);
+        assert!(error.contains("kek-previous is another"), "{error}");
     });
 }
 

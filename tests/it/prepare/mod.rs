@@ -3,6 +3,9 @@
 mod certificates;
 mod directories;
 mod guide;
+#[cfg(all(feature = "s3", feature = "vault"))]
+mod recovery_file;
+mod runbooks;
 mod site;
 
 use std::collections::BTreeMap;

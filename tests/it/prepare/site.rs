@@ -11,15 +11,18 @@ use tempfile::TempDir;
 
 use crate::support::cli::{CommandOutput, finish};
 use crate::support::net::{CLIENT, Network};
+use crate::support::site::TIMEOUT;
 use crate::support::{self, root};
 
+/// More than a later time or another version adds to a recovery log.
+const RECORD_BYTES_MIN: usize = 24;
 const PATH: &str = "/usr/lib/site/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 pub(super) struct Site {
     pub operator: Machine,
     /// `gw-1.example.com` and so on.
     pub servers: Vec<Machine>,
-    _directory: TempDir,
+    directory: TempDir,
 }
 
 pub(super) struct Machine {
@@ -44,7 +47,21 @@ impl Site {
         let operator = boot(CLIENT, "operator".to_owned());
         operator.run("install /usr/lib/site/launcher /usr/bin/peat-gateway");
         let servers = nodes.map(|node| boot(node, name(node))).collect();
-        Self { operator, servers, _directory: directory }
+        Self { operator, servers, directory }
+    }
+
+    /// Cuts a server's power, and puts a machine with empty disks in its place. Servers are numbered from 1.
+    pub(super) fn replace(&mut self, network: &Network, node: usize) {
+        let name = self.servers.remove(node - 1).name.clone();
+        fs::remove_dir_all(self.directory.path().join(&name)).expect("the machine's directory");
+        self.servers.insert(node - 1, Machine::boot(network, node, name, self.directory.path()));
+    }
+
+    /// Returns a directory that all machines can reach, as if it were carried between them.
+    pub(super) fn courier(&self) -> String {
+        let path = self.directory.path().join("courier");
+        fs::create_dir_all(&path).expect("a directory");
+        path.display().to_string()
     }
 
     /// Returns the server that `cluster status` shows as the leader.
@@ -79,6 +96,10 @@ impl Machine {
 
     /// Runs commands in the home directory, until one fails.
     pub(super) fn try_run(&self, commands: &str) -> CommandOutput {
+        finish(self.shell(commands))
+    }
+
+    pub(super) fn shell(&self, commands: &str) -> Command {
         let namespaces = format!("/proc/{}/ns", self.init.id());
         // `set -e` ignores a failure before `&&`.
         let script = format!("cd\n{}", commands.replace(" && ", "; "));
@@ -92,7 +113,24 @@ impl Machine {
             .env("PATH", PATH)
             .env("HOME", self.directory.join("home"))
             .env("MACHINE", &self.directory);
-        finish(shell)
+        shell
+    }
+
+    /// Makes a change, and waits until this server has written it to its recovery log, which happens in the background.
+    pub(super) async fn wait_for_recovery_log(&self, change: impl FnOnce()) {
+        // The file is encrypted, and is also rewritten for other reasons, but only a new record makes it longer.
+        let size = || self.run("cat /mnt/backups/.recovery/*.log | wc -c").stdout.trim().parse();
+        let before: usize = size().expect("a number");
+        change();
+        support::wait_for("the recovery log", TIMEOUT, || {
+            let has_grown = size().is_ok_and(|now: usize| now > before + RECORD_BYTES_MIN);
+            std::future::ready(if has_grown { Ok(()) } else { Err("not written") })
+        })
+        .await;
+    }
+
+    pub(super) fn home(&self) -> PathBuf {
+        self.directory.join("home")
     }
 
     #[track_caller]
@@ -108,7 +146,7 @@ impl Drop for Machine {
         // This closes the input first.
         self.init.wait().ok();
         if std::thread::panicking() {
-            for log in ["service.log", "home/unit-1.log"] {
+            for log in ["service.log", "home/unit-1.log", "home/unit-4.log"] {
                 let tail = support::log_tail(&self.directory.join(log));
                 println!("--- {}: {log} ---\n{tail}", self.name);
             }

@@ -56,7 +56,7 @@ fn a_restore_does_not_undo_what_happened_after_the_backup() {
         captured.write("orders:captured-after", "wednesday");
 
         site.operator.url = format!("http://{}", site.operator.bind);
-        let _node = site.operator.run_page("lost-site.md").await;
+        let _node = site.operator.run_page("../reference/by-hand/lost-site.md").await;
         for (device, name) in
             [(&mut steady, "steady"), (&mut recent, "recent"), (&mut renewing, "renewing")]
         {

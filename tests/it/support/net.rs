@@ -11,7 +11,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -67,6 +67,16 @@ where
         .status()
         .expect("the test runs inside");
     assert!(status.success(), "{test} failed inside its network: {status}");
+}
+
+/// Copies one direction of a connection in the background.
+fn forward(from: &TcpStream, to: &TcpStream) {
+    let [mut from, mut to] = [from, to].map(|stream| stream.try_clone().expect("a descriptor"));
+    to.set_nodelay(true).ok();
+    std::thread::spawn(move || {
+        io::copy(&mut from, &mut to).ok();
+        to.shutdown(Shutdown::Write).ok();
+    });
 }
 
 /// Checks whether this machine can create test networks, and returns the reason if not.
@@ -172,6 +182,27 @@ impl Network {
                 UdpSocket::bind(address)
             };
             std::thread::spawn(bind).join().expect("binding doesn't panic")
+        }
+    }
+
+    /// Makes a server on the client's loopback reachable at the same port on every node's, where it needs no TLS.
+    pub fn share_port(&self, port: u16) {
+        let address = SocketAddr::from(([127, 0, 0, 1], port));
+        for node in 1..=self.nodes {
+            let file = PathBuf::from(NAMESPACES).join(self.namespace(&node.to_string()));
+            let namespace = File::open(file).expect("the namespace");
+            let bind = move || {
+                move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
+                TcpListener::bind(address)
+            };
+            let listener = std::thread::spawn(bind).join().expect("no panic").expect("a free port");
+            std::thread::spawn(move || {
+                for near in listener.incoming().flatten() {
+                    let Ok(far) = TcpStream::connect(address) else { continue };
+                    forward(&near, &far);
+                    forward(&far, &near);
+                }
+            });
         }
     }
 

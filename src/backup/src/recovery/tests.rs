@@ -85,7 +85,7 @@ fn only_what_a_node_has_written_is_accepted() {
     }
 
     // The public key isn't enough to write a configuration.
-    let public_only = format!("{}{}", &key.to_text()[..130], kek(0));
+    let public_only = format!("{:.130}{}", key.to_text().as_str(), kek(0));
     let planted = RecoveryKey::parse(&public_only).unwrap().encrypt(b"{}").unwrap();
     let root = tempfile::tempdir().unwrap();
     fs::create_dir(root.path().join(FOLDER)).unwrap();
@@ -109,7 +109,8 @@ fn a_changed_recovery_file_is_rejected_or_has_the_same_key() {
     for at in 0..text.len() {
         let mut changed = text.to_string();
         changed.replace_range(at..=at, &random.alphanumeric().to_string());
-        for parsed in [&changed, &text[..at]].map(RecoveryFile::parse).into_iter().flatten() {
+        for parsed in [&changed, text.split_at(at).0].map(RecoveryFile::parse).into_iter().flatten()
+        {
             assert!(parsed.recovery_key().to_text() == key, "byte {at}");
         }
     }
