@@ -7,21 +7,24 @@ use async_nats::jetstream::message::StreamMessage;
 use async_nats::jetstream::stream::{RawMessageError, RawMessageErrorKind, Stream};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use peat_gateway_state::ids::AppId;
+use serde::Deserialize;
 use tokio::sync::mpsc;
 
 use super::connection::{Connection, MESSAGE_GET, STREAM_INFO};
 use super::target::Target;
 use super::{errors, subject};
-use crate::sinks::{Failure, Stored, event_log};
+use crate::sinks::{DOCUMENT_GAP_MAX, Failure, Stored, StoredContent, event_log};
 
 /// Part of the subject of requests for the stream that captures a subject.
 const STREAM_NAMES: &str = "API.STREAM.NAMES";
 /// Maximum number of concurrent requests when reading a stream back.
 const READS_MAX: usize = 32;
 
-/// Sends a formation's messages to `found`, in order for each subject.
+/// Sends the last message on each of a formation's subjects to `found`. If a subject has too few messages for its
+/// range of document sequences, the earlier ones come first.
 ///
-/// A consumer would be faster, but needs a further permission, and would take the messages of a work queue.
+/// Reading every subject in full would take a request per message. A consumer needs a further permission, and would
+/// take the messages of a work queue.
 pub(super) async fn read_back(
     connection: &Connection,
     target: &Target,
@@ -65,15 +68,47 @@ impl Reader<'_> {
             Some(None) => return Ok(()),
             last => last.flatten(),
         };
-        let mut next = if count > 1 || last.is_none() { 1 } else { end };
-        while next < end {
-            let message = self.stream.get_first_raw_message_by_subject(&subject, next).await;
-            let Some(message) = if_found(message)?.filter(|one| one.sequence < end) else { break };
+        if let Some(last) = &last
+            && (count == 1 || self.has_enough_messages(&subject, count, last).await?)
+        {
+            self.send(Some(last.clone())).await;
+            return Ok(());
+        }
+        let mut next = 1;
+        while let Some(message) = self.next(&subject, next).await?.filter(|one| one.sequence < end)
+        {
             next = message.sequence + 1;
             self.send(self.event_in(message)).await;
         }
         self.send(last).await;
         Ok(())
+    }
+
+    /// Whether a subject has a message for each document sequence from its first message's to that of `last`.
+    async fn has_enough_messages(
+        &self,
+        subject: &str,
+        listed: usize,
+        last: &Stored,
+    ) -> Result<bool, Failure> {
+        let first = self.next(subject, 1).await?.and_then(|message| self.event_in(message));
+        let range = first.as_ref().and_then(document_sequence).zip(document_sequence(last));
+        let Some(steps) = range.and_then(|(first, last)| last.checked_sub(first)) else {
+            return Ok(false);
+        };
+        // Across a restore, the range says nothing.
+        if steps < listed as u64 || steps > DOCUMENT_GAP_MAX + listed as u64 {
+            return Ok(true);
+        }
+        // The document may have changed since the subjects were listed.
+        let mut subjects = self.stream.info_with_subjects(subject).await.map_err(unreadable)?;
+        let current = subjects.try_next().await.map_err(unreadable)?;
+        Ok(current.is_some_and(|(_, count)| steps < count as u64))
+    }
+
+    /// Returns a subject's first message from a sequence of the stream on.
+    async fn next(&self, subject: &str, from: u64) -> Result<Option<StreamMessage>, Failure> {
+        if_found(self.stream.get_first_raw_message_by_subject(subject, from).await)
     }
 
     /// Returns `None` unless the message is an event of the document that its subject names.
@@ -90,6 +125,15 @@ impl Reader<'_> {
             self.found.send(event).await.ok();
         }
     }
+}
+
+fn document_sequence(event: &Stored) -> Option<u64> {
+    #[derive(Deserialize)]
+    struct Position {
+        document_sequence: u64,
+    }
+    let StoredContent::Event(body) = &event.content else { return None };
+    serde_json::from_slice(body).ok().map(|position: Position| position.document_sequence)
 }
 
 fn if_found(
