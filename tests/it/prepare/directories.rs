@@ -225,6 +225,7 @@ fn changes_in_place_keep_every_choice_and_leave_nothing_behind() {
         "--dir site a --no-context --api-port 443 --backup-dir /srv/b --backup-on-same-disk",
     );
     home.shell("mkdir site/notes; echo kept > site/notes/plan; mv site/recovery-file away; ln -s site link");
+    home.shell("cp -r site/notes site/nodes; cp -r site/notes site/nodes/a");
     let config = home.config("site/nodes/a");
     let recovery_key = home.read("site/recovery-key");
     let mut retired = String::new();
@@ -243,7 +244,10 @@ fn changes_in_place_keep_every_choice_and_leave_nothing_behind() {
         }
         home.check_node("site/nodes/b");
     }
-    assert_eq!(home.shell("ls site/nodes"), "a\nb\nd\n");
+    assert_eq!(
+        home.shell("cd site/nodes; ls; cat notes/plan a/notes/plan"),
+        "a\nb\nd\nnotes\nkept\nkept\n"
+    );
     assert_eq!(home.read("site/nodes/d/kek-previous"), retired);
     assert!(!retired.contains(&home.read("site/nodes/d/kek")));
 

@@ -10,6 +10,9 @@ use crate::support::{not_run, previous};
 const BINARY: &str = "/usr/lib/site/peat-gateway";
 const PACKAGE: &str = "sudo dnf install ./peat-gateway-*.rpm
     firewall-cmd --permanent --add-port=8080/tcp; firewall-cmd --reload";
+/// Makes the directory what the last release wrote.
+const AS_RELEASED: &str = "cd acme; rm -f recovery-* nodes/*/recovery-key nodes/*/cluster.toml
+    sed -i /recovery_key/d nodes/*/config.toml";
 const INSTALL: &str = "sudo sh prepared/install; rm -r prepared";
 
 fn share(network: &Network, url: &str) {
@@ -41,8 +44,7 @@ fn an_existing_cluster_gets_a_file_that_restores_it_from_a_bucket_under_a_new_na
              peat-gateway prepare --dir acme gw-1.example.com --backup-dir {bucket} {aws}
              mv acme/recovery-file {courier}/foreign"
         ));
-        // This is the directory as the last release wrote it.
-        operator.run("cd acme; rm recovery-key nodes/*/recovery-key nodes/*/cluster.toml; sed -i /recovery_key/d nodes/*/config.toml");
+        operator.run(AS_RELEASED);
         send(&site);
         old.run(&format!(
             "cp -r prepared outdated; {PACKAGE}; {INSTALL}; sudo systemctl start peat-gateway"
@@ -130,7 +132,7 @@ fn a_box_with_vault_replaces_its_secrets_and_its_file_is_no_way_around_vault() {
             r#"openssl req -x509 -newkey rsa:2048 -nodes -days 900 -subj /CN=site -keyout ca.key -out ca.pem
                peat-gateway prepare --dir acme gw-1.example.com --ca ca.pem --ca-key ca.key
                sed -i 's|^kek_file.*|vault_addr = "{}"\nvault_token = "{VAULT_ROOT}"|' acme/nodes/*/config.toml
-               mv acme/recovery-file former"#,
+               {AS_RELEASED}"#,
             vault.url
         ));
         send(&site);

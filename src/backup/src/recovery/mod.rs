@@ -101,7 +101,11 @@ pub fn destination_of(source: &Path) -> PathBuf {
             // Removing the name keeps the URL's query, which may come before or after it.
             source.to_string_lossy().replacen(&format!("/{name}"), "", 1).into()
         }
-        _ if source.is_file() => source.parent().unwrap_or(source).to_owned(),
+        _ if source.is_file() => source
+            .parent()
+            .filter(|parent| *parent != "")
+            .unwrap_or_else(|| Path::new("."))
+            .to_owned(),
         _ => source.to_owned(),
     }
 }

@@ -25,7 +25,7 @@ pub(super) const MESH_PORTS: u16 = 10;
 pub(super) const STATE_DIR: &str = "/var/lib/peat-gateway";
 
 pub(super) const CONFIG: &str = "config.toml";
-const DROP_IN: &str = "service.conf";
+pub(super) const DROP_IN: &str = "service.conf";
 pub(super) const INSTALLER: &str = "install";
 /// Directories that the unit hides from the service, that don't survive a restart, or that belong to the system.
 const UNUSABLE_DIRS: [&str; 10] =
@@ -74,7 +74,7 @@ pub(super) fn add(
         if settings.has_new_key {
             set_keys(&mut config, files);
         }
-        if !previous.files.contains_key(RECOVERY_KEY) {
+        if !previous.files.contains_key(RECOVERY_KEY) || manifest.replacement.is_some() {
             section(&mut config, "backup").insert("recovery_key".into(), installed(RECOVERY_KEY));
         }
         for (name, content) in previous.nodes[model].iter().filter(|(name, _)| *name != DROP_IN) {

@@ -9,6 +9,7 @@ use peat_gateway_host::private_file;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::directory::{Directory, Files, MANIFEST, NODES, REPLACEMENT_PREFIX, node_path};
+use super::node::{DROP_IN, INSTALLER};
 use super::{invalid, rejected};
 use crate::{Exit, Failure, pki};
 
@@ -120,7 +121,19 @@ impl Target {
         sync(&root.join(NODES))?;
         write_files(root, &directory.files)?;
         if let Self::InPlace { path, .. } = self {
-            link_other_files(path, root)?;
+            link_other_files(path, root, |entry| {
+                let name = entry.file_name().unwrap_or_default().to_string_lossy();
+                name == MANIFEST || name.starts_with(REPLACEMENT_PREFIX)
+            })?;
+            // A directory with an installer that isn't in the new one is that of a removed node.
+            link_other_files(&path.join(NODES), &root.join(NODES), |entry| {
+                entry.join(INSTALLER).exists()
+            })?;
+            for host in directory.nodes.keys().filter(|host| node_path(path, host).exists()) {
+                link_other_files(&node_path(path, host), &node_path(root, host), |entry| {
+                    entry.ends_with(DROP_IN)
+                })?;
+            }
         }
         // The manifest comes last, so that `--from` rejects what a killed run has left.
         write_files(root, &Files::from([(MANIFEST.to_owned(), directory.manifest.to_file())]))
@@ -128,17 +141,15 @@ impl Target {
 }
 
 /// Keeps what the operator has put into the directory, such as notes or a CA's key.
-fn link_other_files(previous: &Path, new: &Path) -> io::Result<()> {
+fn link_other_files(previous: &Path, new: &Path, is_ours: fn(&Path) -> bool) -> io::Result<()> {
     for entry in fs::read_dir(previous)? {
-        let name = entry?.file_name();
-        let is_ours = name == MANIFEST
-            || name.to_string_lossy().starts_with(REPLACEMENT_PREFIX)
-            || new.join(&name).exists();
-        if !is_ours {
-            link_tree(&previous.join(&name), &new.join(&name))?;
+        let entry = entry?;
+        let kept = new.join(entry.file_name());
+        if !kept.exists() && !is_ours(&entry.path()) {
+            link_tree(&entry.path(), &kept)?;
         }
     }
-    Ok(())
+    sync(new)
 }
 
 fn link_tree(from: &Path, to: &Path) -> io::Result<()> {

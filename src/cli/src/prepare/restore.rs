@@ -64,7 +64,7 @@ impl Restore {
 
         publish(&directory)?;
         if !is_bucket {
-            take_over(&destination)?;
+            take_over(&destination, &backups)?;
         }
         let installer = node_path(&directory.path, &host).join(node::INSTALLER);
         execute("install the configuration", Command::new("sh").arg(installer).arg("--force"))?;
@@ -191,7 +191,7 @@ fn publish(directory: &Directory) -> Result<(), Failure> {
 }
 
 /// Gives the service the backups' files. Its user has another ID on a new server, and a copy may belong to anyone.
-fn take_over(destination: &Path) -> Result<(), Failure> {
+fn take_over(destination: &Path, chosen: &Path) -> Result<(), Failure> {
     let action = format!("give the user {SERVICE} the backups in {}", destination.display());
     // Only files of other users are changed, because a share may not allow root to change any. No link is followed.
     let change = ["!", "-user", SERVICE, "-execdir", "chown", "-h", "peat-gateway:", "{}", "+"];
@@ -201,7 +201,10 @@ fn take_over(destination: &Path) -> Result<(), Failure> {
         folder.arg(destination.canonicalize()?).args(["-maxdepth", "0"]).args(change),
     )?;
     let is_ours = |name: &OsStr| {
-        name.to_string_lossy().starts_with("peat-") || name == ".recovery" || name == ".ahead"
+        name.to_string_lossy().starts_with("peat-")
+            || name == ".recovery"
+            || name == ".ahead"
+            || destination.join(name) == chosen
     };
     let entries = fs::read_dir(destination)?.flatten().filter(|entry| is_ours(&entry.file_name()));
     let mut files = Command::new("find");

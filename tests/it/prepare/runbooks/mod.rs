@@ -241,7 +241,8 @@ impl Life {
             "peat-gateway certificate revoke unit-4 --formation field --org acme --reason lost";
         self.site.servers[0].wait_for_recovery_log(|| drop(self.operator().run(revoke))).await;
         self.fleet.lose("unit-4");
-        self.site.servers[0].run(&format!("cp -r /mnt/backups {courier}"));
+        self.site.servers[0]
+            .run(&format!("kill -STOP $(cat /run/service.pid); cp -r /mnt/backups {courier}"));
         for node in 1..=3 {
             self.site.replace(&self.network, node);
         }

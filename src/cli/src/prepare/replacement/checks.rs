@@ -101,6 +101,9 @@ impl<'d> Cluster<'d> {
                     "{host} doesn't respond; start it, or remove it with `cluster remove`"
                 )));
             };
+            if vitals.peer_certificate_sha256.is_none() {
+                return Ok(Err(format!("{host} runs an earlier release; upgrade it first")));
+            }
             let keys = keys.iter().find(|own| own.node_id == one.node_id);
             members.push(Member {
                 host,
