@@ -86,6 +86,8 @@ mod tests {
             assert!(!is_tenants || !fails(kind), "{}", kind.name);
         }
         assert!(!fails(ProblemKind::ADMIN_TOKEN_USED) && !fails(ProblemKind::IDENTITY_PROVIDERS));
+        // A revoked device that keeps calling raises this.
+        assert!(!fails(ProblemKind::DEVICE_CONNECTIONS));
         assert!(fails(ProblemKind::KEYS) && fails(ProblemKind::OTHER_CLUSTER));
         assert!(fails_for("of_a_later_release: a cause"));
     }

@@ -107,7 +107,7 @@ impl ProblemKind {
         CRLS = "crls", Node, Usage, "cluster:read", "/cluster", ["CrlOutdated"],
             "CRLs are missing or out of date", "import a current CRL, or make its distribution point reachable";
         /// The leader can't connect to reachable devices.
-        DEVICE_CONNECTIONS = "mesh", Cluster, Nodes, "cluster:read", "/cluster", [],
+        DEVICE_CONNECTIONS = "mesh", Cluster, Usage, "cluster:read", "/cluster", [],
             "The leader can't connect to devices", "check the firewall for the mesh ports";
         /// The disk is filling up.
         DISK_FORECAST = "disk_forecast", Node, Nodes, "cluster:read", "/cluster", ["DiskFillingUp"],
