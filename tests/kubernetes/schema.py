@@ -114,7 +114,7 @@ def declared_settings():
 def setting_rules():
     plain, secret = {}, {}
     for variable, kind in sorted(declared_settings().items()):
-        is_secret = kind in ("Option<Secret>", "Option<Kek>")
+        is_secret = re.search(r"\b(Secret|Kek)\b", kind) is not None
         if is_secret or (variable.endswith("_CA") and variable != "PEAT_PEER_CA"):
             secret[variable] = {"$ref": "#/definitions/secretKey"}
         if not is_secret and variable not in FORBIDDEN:
