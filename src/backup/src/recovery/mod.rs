@@ -103,7 +103,7 @@ pub fn destination_of(source: &Path) -> PathBuf {
         }
         _ if source.is_file() => source
             .parent()
-            .filter(|parent| *parent != "")
+            .filter(|parent| !parent.is_empty())
             .unwrap_or_else(|| Path::new("."))
             .to_owned(),
         _ => source.to_owned(),
