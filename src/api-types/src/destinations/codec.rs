@@ -120,13 +120,20 @@ impl SinkSettings {
 
     /// Returns the API's `options`.
     pub fn options(&self) -> SinkOptions {
-        let EventOptions { keep_fields, omit_before, confirm_repairs, presence, deletion_reasons } =
-            self.events.clone();
+        let EventOptions {
+            keep_fields,
+            omit_before,
+            confirm_repairs,
+            presence,
+            devices,
+            deletion_reasons,
+        } = self.events.clone();
         let events = SinkOptions {
             keep_fields,
             omit_before,
             confirm_repairs,
             presence,
+            devices,
             deletion_reasons,
             ..SinkOptions::default()
         };
@@ -227,9 +234,23 @@ impl SinkOptions {
     }
 
     fn events(&self) -> EventOptions {
-        let Self { keep_fields, omit_before, confirm_repairs, presence, deletion_reasons, .. } =
-            self.clone();
-        EventOptions { keep_fields, omit_before, confirm_repairs, presence, deletion_reasons }
+        let Self {
+            keep_fields,
+            omit_before,
+            confirm_repairs,
+            presence,
+            devices,
+            deletion_reasons,
+            ..
+        } = self.clone();
+        EventOptions {
+            keep_fields,
+            omit_before,
+            confirm_repairs,
+            presence,
+            devices,
+            deletion_reasons,
+        }
     }
 
     fn check_values(&self) -> Result<(), InvalidOption> {
@@ -261,6 +282,11 @@ impl SinkOptions {
                 kafka.is_some() && is_not("Kafka"),
                 "kafka",
                 "applies only to a Kafka sink; remove it",
+            ),
+            (
+                self.devices && is_not("Postgres"),
+                "devices",
+                "applies only to a Postgres sink; other sinks can receive presence events",
             ),
             (nats.is_some() && is_not("Nats"), "nats", "applies only to a Nats sink; remove it"),
             (file.is_some() && is_not("File"), "file", "applies only to a File sink; remove it"),
@@ -316,7 +342,7 @@ mod tests {
         ]);
         let all = json!({
             "keep_fields": ["a"], "omit_before": true, "confirm_repairs": true, "presence": true, "deletion_reasons": true,
-            "aws_node_identity": true, "route": "direct", "partition_by": "date",
+            "devices": true, "aws_node_identity": true, "route": "direct", "partition_by": "date",
             "kafka": { "oauth_token_url": "https://a.example/", "msk_iam_region": "a" },
             "nats": { "domain": "a" }, "file": { "partitioned": true }, "s3": { "url": "s3://abc" },
         });

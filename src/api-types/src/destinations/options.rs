@@ -25,6 +25,10 @@ pub struct SinkOptions {
     /// only the formations apply to these.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub presence: bool,
+    /// Whether a `Postgres` sink also keeps the table `devices`, with each device's labels and state. Of the filter, only
+    /// the formations apply to it.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub devices: bool,
     /// Whether the tombstones of a deleted formation have a `reason` although the sink predates cluster version 9. Any
     /// other option implies this.
     #[serde(default, skip_serializing_if = "Not::not")]

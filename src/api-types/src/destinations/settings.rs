@@ -25,6 +25,7 @@ pub struct EventOptions {
     pub omit_before: bool,
     pub confirm_repairs: bool,
     pub presence: bool,
+    pub devices: bool,
     pub deletion_reasons: bool,
 }
 
