@@ -113,6 +113,7 @@ impl Worker {
             wrapping: None,
             images: None,
             too_deep: None,
+            reported_time: None,
         };
         let batch = DocumentBatch {
             app_id: app(),
@@ -208,6 +209,7 @@ pub(super) fn set_up(registers: usize) -> Vec<Envelope> {
         attempts_max: None,
         name: None,
         unwrap_value: None,
+        device_time: None,
         payload: None,
         redaction: None,
     }));

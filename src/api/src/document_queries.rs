@@ -62,7 +62,7 @@ async fn query_documents(
     let (query, as_of, count, page) = request.parameters;
     let page = query_page(page, count.total == Some(true))?;
     let mut reply =
-        api.service.documents.query(&request.call, (&org, &app), (&query, as_of.at), page).await?;
+        api.service.documents.query(&request.call, (&org, &app), (&query, as_of), page).await?;
     reply.value.next_cursor = reply.value.next_cursor.as_deref().map(cursor_after);
     let next = reply.value.next_cursor.as_ref().map(|cursor| next_page_url(&uri, "cursor", cursor));
     Ok(ApiResponse::of(reply, |result| result).with_next_page(next))
@@ -88,11 +88,8 @@ async fn export_documents(
 ) -> Result<Response, Failure> {
     let (query, as_of, format) = request.parameters;
     let format = Format::parse(format.format.as_deref()).map_err(Error::from)?;
-    let Reply { value: mut export, index } = api
-        .service
-        .documents
-        .export(&request.call, (&org, &app), (&query, as_of.at), format)
-        .await?;
+    let Reply { value: mut export, index } =
+        api.service.documents.export(&request.call, (&org, &app), (&query, as_of), format).await?;
     if let Some(banner) = api.service.settings.banner().await? {
         export.mark(banner.text);
     }
@@ -154,7 +151,8 @@ fn body_of(mut export: QueryExport) -> Body {
     }))
 }
 
-/// Lists a document's current version and the earlier ones that its history or its collection's policy has, newest first.
+/// Lists a document's current version and the earlier ones that its history or its collection's policy has, latest first.
+/// If the collection has a time field, the device's time selects and orders them, unless `clock` is `gateway`.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions",

@@ -123,9 +123,8 @@ async fn get_document(
     Ids((org, app, key)): Ids<(String, String, String)>,
     request: ReadRequest<(DocumentQuery, DocumentDecodingQuery, AsOfQuery)>,
 ) -> HandlerResult<DocumentView> {
-    let (DocumentQuery { form, heads, fields }, decoding, AsOfQuery { at, .. }) =
-        request.parameters;
-    if at.is_some()
+    let (DocumentQuery { form, heads, fields }, decoding, as_of) = request.parameters;
+    if as_of.at.is_some()
         && (heads.is_some() || fields == Some(true) || form == Some(DocumentForm::Stored))
     {
         return Err(invalid_parameter(
@@ -151,7 +150,7 @@ async fn get_document(
     let reply = api
         .service
         .documents
-        .get_as_of(&request.call, (&org, &app), &key, (options, decoding), at)
+        .get_as_of(&request.call, (&org, &app), &key, (options, decoding), as_of)
         .await?;
     Ok(ApiResponse::of(reply, |document| document))
 }

@@ -141,7 +141,9 @@ pub(crate) fn format_fingerprint(
         settings.events.omit_before,
         hex::encode(decoder),
     ]);
-    fingerprint(inputs.to_string().as_bytes())
+    // A sink without the option keeps the fingerprint that earlier releases stored.
+    let device_time = if sink.device_time == Some(true) { "device_time" } else { "" };
+    fingerprint(format!("{inputs}{device_time}").as_bytes())
 }
 
 /// Returns a digest that is too short to be of use against a key among its inputs.

@@ -353,6 +353,7 @@ fn tombstone(event: JournalEvent) -> JournalEvent {
         patches: b"[]".to_vec(),
         wrapping: None,
         images: None,
+        device_time: None,
         ..event
     }
 }

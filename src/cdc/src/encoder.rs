@@ -20,7 +20,7 @@ use peat_gateway_crypto::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::query::JournaledEvent;
-use peat_gateway_state::record::{DeletionReason, EventKind, Payload};
+use peat_gateway_state::record::{ClockReading, DeletionReason, EventKind, Payload};
 use serde::Serialize;
 use serde::de::IgnoredAny;
 
@@ -47,6 +47,26 @@ struct Tail<'a> {
     /// Absent in events from before cluster version 8, whose bytes must stay the same.
     #[serde(flatten)]
     provenance: Option<ProvenanceFields<'a>>,
+    #[serde(flatten)]
+    device_time: Option<DeviceTimeFields>,
+}
+
+/// When the device wrote the version.
+#[derive(Serialize)]
+struct DeviceTimeFields {
+    device_time_ms: u64,
+    /// Why `device_time_ms` is the time at which the gateway observed the event.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    device_time_fallback: Option<&'static str>,
+}
+
+impl DeviceTimeFields {
+    fn new(reading: ClockReading, observed_at: u64) -> Self {
+        Self {
+            device_time_ms: reading.plausible().unwrap_or(observed_at),
+            device_time_fallback: reading.fallback(),
+        }
+    }
 }
 
 /// Where an event came from, and whether the devices agree on the document.
@@ -67,6 +87,7 @@ pub(crate) fn encode(
     org: &OrgId,
     stored: &JournaledEvent,
     reason: Option<DeletionReason>,
+    reading: Option<ClockReading>,
 ) -> Bytes {
     let JournaledEvent { sequence, event } = stored;
     let head = json(&Head {
@@ -87,6 +108,7 @@ pub(crate) fn encode(
             diverged: provenance.diverged,
             reason: reason.map(DeletionReason::word),
         }),
+        device_time: reading.map(|reading| DeviceTimeFields::new(reading, event.observed_at)),
     });
     let versions = event.provenance.as_ref().and_then(|from| from.versions.as_ref());
     let versions = versions.map(|text| ("versions", text.as_bytes()));
@@ -151,7 +173,12 @@ struct StateTail<'a> {
 }
 
 /// Returns an event's JSON object for the `state` payload.
-pub(crate) fn encode_state(org: &OrgId, stored: &JournaledEvent, state: &State<'_>) -> Bytes {
+pub(crate) fn encode_state(
+    org: &OrgId,
+    stored: &JournaledEvent,
+    state: &State<'_>,
+    reading: Option<ClockReading>,
+) -> Bytes {
     let JournaledEvent { sequence, event } = stored;
     let op = match (event.kind, &event.images, state.existed) {
         (EventKind::Tombstone, ..) => "delete",
@@ -183,6 +210,7 @@ pub(crate) fn encode_state(org: &OrgId, stored: &JournaledEvent, state: &State<'
                 diverged: provenance.is_some_and(|from| from.diverged),
                 reason: state.reason.map(DeletionReason::word),
             }),
+            device_time: reading.map(|reading| DeviceTimeFields::new(reading, event.observed_at)),
         },
     });
     let documents = [("before", &state.before), ("after", &state.after)]

@@ -243,6 +243,7 @@ mod tests {
             name: None,
             credentials_set_at: None,
             unwrap_value: None,
+            device_time: None,
             payload: None,
             redaction: None,
         };

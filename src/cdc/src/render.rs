@@ -10,7 +10,8 @@ use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::ids::SinkId;
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{
-    DeletedContent, DeletionReason, EventKind, JournalEvent, Payload, Sink, derived_event_id,
+    DeletedContent, DeletionReason, DeviceTime, EventKind, JournalEvent, Payload, Sink,
+    derived_event_id,
 };
 
 use super::decoder::{Decoder, stored_after};
@@ -27,6 +28,7 @@ pub(crate) struct Renderer {
     unwrap_value: Option<bool>,
     redactor: Option<Redactor>,
     omits_before: bool,
+    has_device_time: bool,
     pub(crate) has_presence: bool,
     /// Whether consumers may expect the schema of cluster version 8, which forbids `reason`.
     pub(crate) predates_reasons: bool,
@@ -61,6 +63,7 @@ impl Renderer {
             unwrap_value: if redactor.is_some() { Some(true) } else { sink.unwrap_value },
             redactor,
             omits_before: options.omit_before,
+            has_device_time: sink.device_time == Some(true),
             has_presence: options.presence,
             predates_reasons: false,
             reformatted_through: 0,
@@ -82,7 +85,9 @@ impl Renderer {
         if stored.event.kind == EventKind::Presence {
             return stored.clone();
         }
-        self.prepared(&self.decoded(stored)).into_owned()
+        let mut prepared = self.prepared(&self.decoded(stored)).into_owned();
+        prepared.event.device_time.take_if(|time| !self.delivers(time));
+        prepared
     }
 
     /// Whether an event of the journal is a deleted formation's, and not for this sink.
@@ -140,9 +145,11 @@ impl Renderer {
 
     fn body(&self, stored: &JournaledEvent) -> Bytes {
         let event = &stored.event;
+        let device_time = event.device_time.as_ref().filter(|time| self.delivers(time));
+        let reading = device_time.map(|time| time.reading);
         match self.payload {
             Payload::Patches => {
-                encoder::encode(&self.org, &self.prepared(stored), self.reason(event))
+                encoder::encode(&self.org, &self.prepared(stored), self.reason(event), reading)
             }
             Payload::State => {
                 let before = self.before(event);
@@ -155,9 +162,14 @@ impl Renderer {
                     versions: self.versions(event),
                     reason: self.reason(event),
                 };
-                encoder::encode_state(&self.org, stored, &state)
+                encoder::encode_state(&self.org, stored, &state, reading)
             }
         }
+    }
+
+    /// Whether the sink gets the device's time, which would reveal a redacted time field.
+    fn delivers(&self, time: &DeviceTime) -> bool {
+        self.has_device_time && self.redactor.as_ref().is_none_or(|one| one.delivers(&time.field))
     }
 
     /// Returns the reason to send. An older sink gets only those that follow from the use of a newer feature.

@@ -58,6 +58,7 @@ pub fn document(
             .filter(|known| reason.is_some() || *known != Provenance::default()),
         wrapping: loaded.as_ref().and_then(unwrap::wrapping_of),
         images: None,
+        device_time: head.device_time.clone(),
     };
     let sequence = head.sequence.unwrap_or(0);
     event.bind_id(sequence, query::bound_ids_from(view)?);
@@ -91,6 +92,7 @@ pub(crate) fn erasure(
         provenance: Some(Provenance::default()),
         wrapping: None,
         images: None,
+        device_time: None,
     };
     event.bind_id(sequence, query::bound_ids_from(view)?);
     Ok(JournaledEvent { sequence, event })

@@ -136,6 +136,8 @@ struct Version {
     /// Show the document as of this time, such as '2026-03-01 14:30 UTC', or this long ago, such as 24h
     #[arg(long, value_name = "TIME", value_parser = amount::past, conflicts_with_all = ["heads", "stored"])]
     at: Option<u64>,
+    #[command(flatten)]
+    clock: crate::device_time::ClockOption,
     /// Show an attachment record, or the payload of a message of peat-node's NATS bridge, as JSON
     #[arg(long)]
     decode: bool,
@@ -289,7 +291,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             return Ok(());
         }
         Verb::Get(version) => {
-            format!("{:#}\n", client.send(version.request(org, false)?).await?.exact())
+            let clock = version.at.map(|_| version.clock);
+            let response = client.send(version.request(org, false)?).await?;
+            if let Some(clock) = clock {
+                clock.note(&field!(DocumentView: device_time).decode(response.json()));
+            }
+            format!("{:#}\n", response.exact())
         }
         Verb::Fields(version) => {
             let response = client.send(version.request(org, true)?).await?;
@@ -383,7 +390,7 @@ impl Version {
         decoding.decrypt = self.decrypt.then_some(true);
         Ok(requests::get_document(org, app, document)
             .query(&decoding)
-            .query(&AsOfQuery::new(self.at))
+            .query(&AsOfQuery::new(self.at, self.clock.clock))
             .query(&DocumentQuery {
                 form: self.stored.then_some(DocumentForm::Stored),
                 heads: self.heads,

@@ -12,6 +12,7 @@ use peat_gateway_api_types::{ObservedVersion, natural_key};
 use peat_gateway_client::requests;
 use serde_json::{Value, json};
 
+use super::device_time::{self, ClockOption};
 use super::leading::FormationArgument;
 use super::newest::{PAGE_ITEMS_MAX, note_cut_short};
 use super::output::{self, Column, Format};
@@ -52,6 +53,8 @@ pub(super) struct Query {
     /// Query the documents as of this time, such as '2026-03-01 14:30 UTC', or this long ago, such as 24h
     #[arg(long, value_name = "TIME", value_parser = amount::past)]
     at: Option<u64>,
+    #[command(flatten)]
+    clock: ClockOption,
     /// Maximum number of documents to list [default: all]
     #[arg(short = 'n', long, conflicts_with = "format")]
     lines: Option<usize>,
@@ -66,9 +69,11 @@ pub(super) struct VersionOptions {
     /// Only versions that were current at this time or later, such as '2026-03-01 14:30 UTC', or 24h
     #[arg(long, value_name = "TIME", value_parser = amount::past)]
     from: Option<u64>,
-    /// Only versions that were observed by this time
+    /// Only versions up to this time
     #[arg(long, value_name = "TIME", value_parser = amount::past)]
     until: Option<u64>,
+    #[command(flatten)]
+    clock: ClockOption,
     /// Comma-separated dotted paths to show instead of the whole content
     #[arg(long, value_name = "PATHS")]
     fields: Option<String>,
@@ -83,7 +88,7 @@ pub(super) struct VersionOptions {
 impl Query {
     pub(super) async fn run(self, context: &Context, org: &str) -> Result<(), Failure> {
         let app = self.app.id();
-        let as_of = AsOfQuery::new(self.at);
+        let as_of = AsOfQuery::new(self.at, self.clock.clock);
         let mut query = ContentQuery::default();
         query.collection = self.collection;
         query.prefix = self.prefix;
@@ -134,6 +139,9 @@ impl Query {
         }
         if !is_complete {
             eprintln!("{INCOMPLETE}");
+        }
+        if self.at.is_some() {
+            self.clock.note(rows.iter().map(|row| &row.device_time));
         }
         if query.sort.is_none() && context.format == Format::Table {
             rows.sort_by_cached_key(|row| natural_key(&row.doc_id));
@@ -193,10 +201,12 @@ impl VersionOptions {
         );
         let rows = versions.iter().take(self.lines).enumerate().map(|(at, version)| {
             let changed = difference(contents.get(at + 1).unwrap_or(&Value::Null), &contents[at]);
-            json!({"last_modified": version.last_modified, "received_from": version.received_from, "changed": changed})
+            let mut row = summary(version);
+            row["changed"] = changed.into();
+            row
         });
-        let columns =
-            [("OBSERVED", "/last_modified"), ("FROM", "/received_from"), ("CHANGED", "/changed")];
+        let mut columns = time_columns(&versions);
+        columns.extend([("FROM", "/received_from"), ("CHANGED", "/changed")]);
         context.print_rows(&columns, &rows.collect::<Vec<Value>>())
     }
 
@@ -204,6 +214,7 @@ impl VersionOptions {
         let mut query = VersionsQuery::default();
         query.from = self.from;
         query.until = self.until;
+        query.clock = self.clock.clock;
         query.fields = self.fields.clone();
         query
     }
@@ -229,6 +240,7 @@ impl VersionOptions {
                 break;
             }
         }
+        self.clock.note(rows.iter().map(|row: &ObservedVersion| &row.device_time));
         if rows.len() > self.lines {
             note_cut_short(self.lines);
         }
@@ -302,9 +314,9 @@ fn print(
             format!("/content/{}", path.replace('~', "~0").replace('/', "~1")).leak(),
         )
     };
-    let mut columns: Vec<Column> =
-        [first, ("OBSERVED", "/last_modified")].into_iter().chain(paths.map(column)).collect();
-    let is_whole = columns.len() == 2;
+    let chosen: Vec<Column> = paths.map(column).collect();
+    let is_whole = chosen.is_empty();
+    let mut columns = [vec![first], time_columns(rows), chosen].concat();
     columns.extend(is_whole.then_some(("CONTENT", "/content")));
     let row = |version: &ObservedVersion| {
         let content = if is_whole {
@@ -312,8 +324,24 @@ fn print(
         } else {
             serde_json::from_str(version.content.get()).unwrap_or_default()
         };
-        let ObservedVersion { doc_id, last_modified, received_from, .. } = version;
-        json!({"doc_id": doc_id, "last_modified": last_modified, "received_from": received_from, "content": content})
+        let mut row = summary(version);
+        row["content"] = content;
+        row
     };
     context.print_rows(&columns, &rows.iter().map(row).collect::<Vec<Value>>())
+}
+
+/// Returns the cells that describe a version.
+fn summary(version: &ObservedVersion) -> Value {
+    let ObservedVersion { doc_id, last_modified, received_from, .. } = version;
+    let device_time = version.device_time.as_ref().map(device_time::cell);
+    json!({"doc_id": doc_id, "last_modified": last_modified, "device_time": device_time, "received_from": received_from})
+}
+
+/// Returns the columns of the versions' times. The device's is left out if no device has reported any.
+fn time_columns(versions: &[ObservedVersion]) -> Vec<Column> {
+    let is_reported =
+        versions.iter().flat_map(|one| &one.device_time).any(device_time::is_reported);
+    let device = is_reported.then_some(("DEVICE TIME", "/device_time"));
+    device.into_iter().chain([("OBSERVED", "/last_modified")]).collect()
 }

@@ -86,6 +86,9 @@ pub(crate) struct Set {
     /// Dotted paths of the position's coordinates, if the usual names don't find it
     #[arg(long, value_name = "LATITUDE,LONGITUDE", value_parser = two_paths)]
     position_fields: Option<(String, String)>,
+    /// Dotted path of the time at which the device wrote a version [default: Peat's own, such as `timestamp`]
+    #[arg(long, value_name = "PATH")]
+    time_field: Option<String>,
     /// Don't ask for confirmation
     #[arg(short, long)]
     yes: bool,
@@ -101,7 +104,7 @@ pub(crate) struct Update {
 }
 
 /// The flag of each option, and its fields.
-const OPTIONS: [(&str, &[&str]); 8] = [
+const OPTIONS: [(&str, &[&str]); 9] = [
     ("expire-after", &["expire_after_ms"]),
     ("expire-unheld", &["expire_unheld"]),
     ("soft-delete", &["soft_delete"]),
@@ -110,6 +113,7 @@ const OPTIONS: [(&str, &[&str]); 8] = [
     ("absence", &["absence_ms"]),
     ("keep-versions", &["keep_versions_ms"]),
     ("position-fields", &["latitude_field", "longitude_field"]),
+    ("time-field", &["time_field"]),
 ];
 
 fn two_paths(text: &str) -> Result<(String, String), &'static str> {
@@ -129,6 +133,7 @@ impl Set {
         rule.soft_delete = self.soft_delete;
         rule.ignore = self.ignore;
         rule.keep_versions_ms = self.keep_versions;
+        rule.time_field = self.time_field;
         (rule.latitude_field, rule.longitude_field) = self.position_fields.unzip();
         rule
     }
@@ -290,6 +295,7 @@ fn print(context: &Context, view: &PoliciesView) -> Result<(), Failure> {
             "expires": expires,
             "soft": rule.soft_delete,
             "fields": rule.version_fields.join(", "),
+            "time": rule.time_field,
             "kept": rule.keep_versions_ms.map(durations::spell_out),
             "position": position.map(|(latitude, longitude)| format!("{latitude}, {longitude}")),
         })
@@ -301,10 +307,11 @@ fn print(context: &Context, view: &PoliciesView) -> Result<(), Failure> {
         ("VERSION FIELDS", "/fields"),
         ("KEEPS VERSIONS", "/kept"),
         ("POSITION FIELDS", "/position"),
+        ("TIME FIELD", "/time"),
     ];
     if view.peat_defaults {
         eprintln!(
-            "Peat's version fields and `_deleted` apply beneath the policies; see `formation policy defaults`."
+            "Peat's version fields, time fields and `_deleted` apply beneath the policies; see `formation policy defaults`."
         );
     }
     context.print_rows(&columns, &view.policies.iter().map(row).collect::<Vec<Value>>())

@@ -4,6 +4,7 @@
 mod error;
 mod fields;
 mod history;
+mod listing;
 mod observed;
 mod pace;
 mod past;
@@ -11,21 +12,28 @@ pub mod query;
 mod replay;
 #[cfg(test)]
 mod tests;
+mod time_field;
 mod timeline;
+mod timing;
 mod versions;
 
 use automerge::{ChangeHash, ReadDoc};
 use peat_gateway_api_types::DocumentView;
+use peat_gateway_api_types::query::Clock;
 use peat_gateway_materialized::State;
 use peat_gateway_state::Reader;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
-use peat_gateway_state::query::{DocumentContent, document_base};
+use peat_gateway_state::query::{DocumentContent, collection_policies, document_base};
 use peat_gateway_state::record::Document;
 use serde_json::value::RawValue;
 
 pub use error::Error;
 pub use history::ChangePage;
+use observed::Version;
 use pace::{Pace, UNPACED};
+use past::Then;
+pub use time_field::reported_time;
+use timing::Timing;
 
 /// The representation of a document's content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -135,11 +143,15 @@ impl<'r> LoadedDocument<'r> {
         };
         let (fields, fields_cut) = options.with_fields.then(list).transpose()?.unzip();
         let doc_id = self.key.to_string();
+        let policies = collection_policies(self.reader, &self.org, &self.app)?;
+        let device_time =
+            timing::device_time(&policies, &self.key, &Version::of_head(&self.record));
         Ok(DocumentView {
             doc_id,
             heads,
             document_sequence,
             last_modified,
+            device_time: device_time.filter(|_| options.heads.is_empty()),
             deleted,
             bytes,
             changes: self.change_count() as u64,
@@ -156,20 +168,21 @@ impl<'r> LoadedDocument<'r> {
     ///
     /// # Errors
     /// As for [`LoadedDocument::view`].
-    pub fn view_at(&self, at: u64) -> Result<AsOf, Error> {
+    pub fn view_at(&self, at: u64, clock: Clock) -> Result<AsOf, Error> {
         let mut view = self.view(&ReadOptions::default())?;
         let past = past::Past::new(self.reader, (&self.org, &self.app))?;
-        if past.is_current(&self.record, at) {
-            return Ok(AsOf::Known(view.into()));
-        }
-        let version = match past.version_at(&self.key, &self.record, at, self.pace)? {
-            Some(version) if version.modified == 0 => return Ok(AsOf::Absent),
-            Some(version) => version,
-            None => return Ok(AsOf::NotKept),
+        let policies = collection_policies(self.reader, &self.org, &self.app)?;
+        let timing = Timing::new(clock, &policies, &self.key, &self.record);
+        let version = match past.version_at(&self.key, &self.record, at, timing, self.pace)? {
+            Then::Current => return Ok(AsOf::Known(view.into())),
+            Then::Superseded(version) if version.modified == 0 => return Ok(AsOf::Absent),
+            Then::Superseded(version) => version,
+            Then::Unknown => return Ok(AsOf::NotKept),
         };
         let json = version.json.as_deref().unwrap_or("null");
         view.content = RawValue::from_string(json.to_owned()).map_err(Error::internal)?;
         view.last_modified = version.modified;
+        view.device_time = timing::device_time(&policies, &self.key, &version);
         view.document_sequence = version.document_sequence;
         view.deleted = version.json.is_none();
         view.bytes = json.len() as u64;

@@ -11,20 +11,24 @@ use automerge::{Change, ChangeHash};
 use peat_gateway_materialized::{Document, State};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::query;
-use peat_gateway_state::record::Arrival;
+use peat_gateway_state::record::{Arrival, ClockReading};
 
 use crate::observed::{Position, Version};
 use crate::timeline::Timeline;
+use crate::timing::Timing;
 use crate::{Error, LoadedDocument};
 
 /// Size of the changes that wait to be applied, and of the versions, beyond which a replay returns fewer versions.
 const WINDOW_BYTES: usize = 8 << 20;
+/// Maximum number of events that wait to be applied, most of which are after the window if a clock has gone back.
+const WINDOW_EVENTS_MAX: usize = 16 << 10;
 /// Maximum memory of a replayed state, in bytes.
 const STATE_BYTES_MAX: usize = 256 << 20;
 
-/// Selects the last `count` versions that were observed by the Unix time `until` (ms) and precede the sequence `end`.
+/// Selects the last `count` versions whose time is at most `until` (Unix ms), and that precede the sequence `end`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Window {
+    pub timing: Timing,
     pub until: u64,
     pub end: u64,
     pub count: usize,
@@ -36,7 +40,7 @@ pub(crate) struct Replayed {
     pub versions: Vec<(Position, Version)>,
     /// The `end` of the window that precedes this one; 0 if none does.
     pub next_end: u64,
-    /// When the document's first event arrived, if that is stored.
+    /// The time of the document's first event, if that is stored.
     pub created_at: Option<u64>,
 }
 
@@ -48,13 +52,31 @@ struct Event {
     changes: Vec<Change>,
     /// Whether all of the document's earlier events are in the history too.
     is_connected: bool,
-    /// When the next event arrived, if this one's version lasted until then.
-    superseded_at: Option<u64>,
+    /// The next event, if this one's version lasted until then.
+    successor: Option<Successor>,
+}
+
+/// The times of the event that has superseded a version.
+#[derive(Clone, Copy)]
+struct Successor {
+    observed_at: u64,
+    clock_reading: Option<ClockReading>,
 }
 
 impl Window {
+    fn time_of(&self, event: &Event) -> Option<u64> {
+        event.arrival.map(|arrival| self.timing.of(arrival.at, arrival.clock_reading))
+    }
+
+    /// Whether this event or a later one may be selected.
     fn includes(&self, event: &Event) -> bool {
-        event.sequence < self.end && event.arrival.is_none_or(|arrival| arrival.at <= self.until)
+        let time_max = self.timing.preceding_max(self.until);
+        event.sequence < self.end && self.time_of(event).is_none_or(|time| time <= time_max)
+    }
+
+    /// Whether an event that the window includes is selected.
+    fn selects(&self, event: &Event) -> bool {
+        self.time_of(event).is_none_or(|time| time <= self.until)
     }
 }
 
@@ -95,22 +117,24 @@ impl LoadedDocument<'_> {
         let mut is_connected = first.is_none();
         // The newest events wait, because only their versions are written out.
         let mut events = VecDeque::from_iter(first);
+        let mut selected = events.iter().filter(|event| window.selects(event)).count();
         let mut bytes = 0;
         let mut is_past_window = false;
         timeline.for_each(|change| {
             let mut next = self.event_with(change.hash())?;
             if newest == 0 && state.change_count() == 0 && (next.sequence == 1 || base_end == 0) {
-                replayed.created_at =
-                    replayed.created_at.or_else(|| next.arrival.map(|arrival| arrival.at));
+                replayed.created_at = replayed.created_at.or_else(|| window.time_of(&next));
             }
             if next.sequence != newest || events.is_empty() {
                 is_connected &= next.sequence == newest + 1;
                 next.is_connected = is_connected;
                 if let Some(last) = events.back_mut().filter(|_| !is_past_window) {
-                    last.superseded_at = next.arrival.map(|arrival| arrival.at);
+                    last.successor = next.arrival.map(|Arrival { at, clock_reading, .. }| {
+                        Successor { observed_at: at, clock_reading }
+                    });
                 }
                 if next.sequence < newest || (newest < base_end && !is_connected) {
-                    events.iter_mut().for_each(|event| event.superseded_at = None);
+                    events.iter_mut().for_each(|event| event.successor = None);
                     next.arrival.take_if(|_| next.sequence < newest);
                 }
                 newest = newest.max(next.sequence);
@@ -119,9 +143,13 @@ impl LoadedDocument<'_> {
                     // A gap later in the base still disproves the versions in the window.
                     return Ok(newest < base_end);
                 }
-                while (events.len() >= window.count || bytes > WINDOW_BYTES)
+                selected += usize::from(window.selects(&next));
+                while (selected > window.count
+                    || events.len() >= WINDOW_EVENTS_MAX
+                    || bytes > WINDOW_BYTES)
                     && let Some(oldest) = events.pop_front()
                 {
+                    selected -= usize::from(window.selects(&oldest));
                     bytes -= oldest.changes.iter().map(|one| one.raw_bytes().len()).sum::<usize>();
                     self.apply(&mut state, &oldest)?;
                     replayed.next_end = oldest.sequence + 1;
@@ -142,10 +170,13 @@ impl LoadedDocument<'_> {
         if let Some(last) = events.back_mut().filter(|_| !is_past_window) {
             let is_superseded =
                 last.arrival.is_some_and(|arrival| arrival.at < self.record.last_modified);
-            last.superseded_at = is_superseded.then_some(self.record.last_modified);
+            last.successor = is_superseded.then(|| Successor {
+                observed_at: self.record.last_modified,
+                clock_reading: self.record.clock_reading(),
+            });
         }
         replayed.next_end = replayed.next_end.min(window.end.saturating_sub(1));
-        self.write_out(state, events, replayed)
+        self.write_out(state, events, window, replayed)
     }
 
     /// Applies each event, and adds its version if the gateway provably had it.
@@ -153,19 +184,19 @@ impl LoadedDocument<'_> {
         &self,
         state: Document,
         events: VecDeque<Event>,
+        window: Window,
         mut replayed: Replayed,
     ) -> Result<Replayed, Error> {
         let mut state = State::Materialized(state);
-        let mut versions = VecDeque::new();
+        let mut versions = VecDeque::<(Position, Version)>::new();
         let mut bytes = 0;
-        let size = |version: &Version| version.json.as_ref().map_or(0, |json| json.len());
         for event in events {
             (self.pace)()?;
             if let State::Materialized(document) = &mut state {
                 self.apply(document, &event)?;
             }
-            let Some(arrival) = event.arrival else { continue };
-            let Some(superseded_at) = event.superseded_at else { continue };
+            let Some(arrival) = event.arrival.filter(|_| window.selects(&event)) else { continue };
+            let Some(successor) = event.successor else { continue };
             // In a base, a second head may be a version that was only an alternative at that time.
             let is_proven = match event.sequence.cmp(&self.record.base_sequence) {
                 std::cmp::Ordering::Less => event.is_connected && state.heads().len() == 1,
@@ -182,15 +213,17 @@ impl LoadedDocument<'_> {
                 document_sequence: event.sequence,
                 sender: Some(arrival.sender),
                 json: Some(state.unwrapped_text().into()),
+                clock_reading: arrival.clock_reading,
+                until_device_time: successor.clock_reading.and_then(ClockReading::plausible),
             };
             while bytes > WINDOW_BYTES
                 && let Some(((_, sequence), oldest)) = versions.pop_front()
             {
-                bytes -= size(&oldest);
+                bytes -= oldest.bytes();
                 replayed.next_end = sequence + 1;
             }
-            bytes += size(&version);
-            versions.push_back(((superseded_at, event.sequence), version));
+            bytes += version.bytes();
+            versions.push_back(((successor.observed_at, event.sequence), version));
         }
         replayed.versions = versions.into();
         Ok(replayed)

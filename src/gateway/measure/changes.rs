@@ -100,5 +100,6 @@ fn change(document: &mut AutoCommit) -> Result<SequencedEvent, Error> {
         wrapping: None,
         images: None,
         too_deep: None,
+        reported_time: None,
     }))
 }

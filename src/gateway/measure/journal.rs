@@ -267,6 +267,7 @@ impl Producer {
             wrapping: None,
             images: None,
             too_deep: None,
+            reported_time: None,
         }
     }
 }

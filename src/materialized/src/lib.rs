@@ -28,6 +28,7 @@ mod error;
 mod framing;
 mod json;
 mod load;
+mod lookup;
 mod marks;
 mod object;
 mod output;

@@ -138,6 +138,7 @@ fn append_deletions(
         patches: b"[]".to_vec(),
         wrapping: None,
         images: Some(Images::default()),
+        device_time: None,
     };
     for documents in leftovers.chunks(ROW_EVENTS_MAX) {
         let deletion = |leftover: &Leftover| EventRun {

@@ -164,9 +164,7 @@ fn append_document(
     let before = if open.existed { Status::of(&open.record) } else { Status::default() };
     let has_provenance = batch.version >= DIVERGENCE_FROM;
     let erasures = batch.erasures.len();
-    if let Some(sender) = sender {
-        open.record_arrival(Arrival { at: work.entry.now, sender });
-    }
+    let arrival = sender.map(|sender| Arrival { at: work.entry.now, sender, clock_reading: None });
     let sender = sender.filter(|_| has_provenance);
     let received_from =
         sender.map(|key| query::device_name(&work.rows, org, &app_id, &key)).transpose()?;
@@ -181,8 +179,18 @@ fn append_document(
         let is_about_deletion =
             open.record.deleted && matches!(event.body, EventBody::Versions { .. });
         let kind = if is_about_deletion { EventKind::Tombstone } else { event.kind() };
-        let NewEvent { change_hash, actor, mut patches, body, wrapping, too_deep, mut images } =
-            event;
+        let device_time = match event.body {
+            // The content stays the same.
+            EventBody::Versions { .. } => open.record.device_time.clone(),
+            _ => event.reported_time.map(|time| time.judge(work.entry.now)),
+        };
+        if let Some(arrival) = arrival {
+            let clock_reading = device_time.as_ref().map(|time| time.reading);
+            open.record_arrival(Arrival { clock_reading, ..arrival });
+        }
+        let NewEvent {
+            change_hash, actor, mut patches, body, wrapping, too_deep, mut images, ..
+        } = event;
         let id = || event_id(org, &app_id, &document, kind, &change_hash);
         let mut versions = None;
         let superseded = past::current(&open.record);
@@ -210,6 +218,7 @@ fn append_document(
         batch.newest = batch.newest.map(|newest| newest + 1);
         open.record.sequence = batch.newest;
         open.record.too_deep = too_deep;
+        open.record_device_time(device_time.clone(), superseded.from);
         if reason.is_some() || is_about_deletion {
             patches = b"[]".to_vec();
         }
@@ -220,6 +229,7 @@ fn append_document(
             batch.erasures.push(Erasure { app_id, document, sequence, done_through: 0 });
             // A `before` image would carry the content to the sinks once more.
             images = Some(Images::default());
+            open.record.time_order = None;
         }
         if versions.is_none() {
             open.record.holder = sender;
@@ -230,7 +240,7 @@ fn append_document(
             // The schemas of events allow versions only in a snapshot.
             versions: versions.filter(|_| !is_about_deletion),
         });
-        let event = RunEvent { change_hash, patches, wrapping, images };
+        let event = RunEvent { change_hash, patches, wrapping, images, device_time };
         if event.images.is_some()
             && reason != Some(DeletionReason::Erased)
             && keeps_versions(work, batch, org, &app_id, &document)?

@@ -86,6 +86,7 @@ fn without_content(mut run: EventRun) -> EventRun {
             patches: b"[]".to_vec(),
             wrapping: None,
             images: None,
+            device_time: None,
         };
     }
     run.provenance = run.provenance.map(|_| Provenance::default());

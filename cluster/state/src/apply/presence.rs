@@ -122,6 +122,7 @@ fn run_of(work: &ApplyContext<'_>, app: &AppId, device: &PublicKey, event: Strin
         patches: event.into_bytes(),
         wrapping: None,
         images: Some(Images::default()),
+        device_time: None,
     };
     EventRun::presence(app, device, work.entry.now, event)
 }

@@ -27,6 +27,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decide
         attempts_max,
         name,
         unwrap_value,
+        device_time,
         payload,
         redaction,
     } = command;
@@ -68,6 +69,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decide
         name: None,
         credentials_set_at: None,
         unwrap_value,
+        device_time,
         payload,
         redaction: redaction.filter(|redaction| !redaction.is_empty()),
     };
@@ -94,6 +96,7 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateSink) -> Decide
         attempts_max,
         name,
         unwrap_value,
+        device_time,
         payload,
         redaction,
     } = command;
@@ -121,6 +124,7 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateSink) -> Decide
     }
     sink.order = order.or(sink.order);
     sink.unwrap_value = unwrap_value.or(sink.unwrap_value);
+    sink.device_time = device_time.or(sink.device_time);
     sink.payload = payload.or(sink.payload);
     sink.redaction = redaction.or(sink.redaction).filter(|redaction| !redaction.is_empty());
     sink.attempts_max = attempts_max.or(sink.attempts_max).filter(|attempts| *attempts > 0);

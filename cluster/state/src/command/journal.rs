@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 use super::leader::Fence;
 use crate::codec;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use crate::record::{Deletion, Divergence, EventKind, Images, Wrapping};
+use crate::record::{Deletion, Divergence, EventKind, Images, ReportedTime, Wrapping};
 
 /// Maximum size in bytes of one part of an event or saved form that is too large for one command.
 pub const PART_BYTES_MAX: usize = 900 << 10;
@@ -108,6 +108,9 @@ pub struct NewEvent {
     /// See [`crate::record::JournalEvent::images`]. Requires version 8.
     #[n(6)]
     pub images: Option<Images>,
+    /// Becomes [`crate::record::JournalEvent::device_time`]. Requires version 12.
+    #[n(7)]
+    pub reported_time: Option<ReportedTime>,
 }
 
 impl NewEvent {
@@ -125,6 +128,7 @@ impl NewEvent {
             wrapping: None,
             too_deep: None,
             images: None,
+            reported_time: None,
         }
     }
 

@@ -46,6 +46,9 @@ pub struct CreateSink {
     /// See [`crate::record::Sink::redaction`]. Requires cluster version 8 if set.
     #[n(11)]
     pub redaction: Option<Redaction>,
+    /// See [`crate::record::Sink::device_time`]. Requires cluster version 12 if set.
+    #[n(12)]
+    pub device_time: Option<bool>,
 }
 
 /// Updates a sink; `None` fields are unchanged. Rejected with: `not_found`, `precondition_failed`.
@@ -94,6 +97,9 @@ pub struct UpdateSink {
     /// Replaces the redacted fields; empty lists end redaction. Requires cluster version 8 if set.
     #[n(12)]
     pub redaction: Option<Redaction>,
+    /// See [`crate::record::Sink::device_time`]. Requires cluster version 12 if set.
+    #[n(13)]
+    pub device_time: Option<bool>,
 }
 
 /// Deletes a sink with its credentials and cursor.

@@ -30,7 +30,7 @@
 //!               gaps of the clock, forced resets of the clock, the delivery periods and withheld content of sinks, audit entries that name devices and publications,
 //!               security settings
 //!   version 12  tokens and role bindings that end with a device or a person, missed deletions, withheld content of deleted formations,
-//!               roles and people in the recovery log, the public URL and the outbound list
+//!               roles and people in the recovery log, the public URL and the outbound list, the device's time
 //! ```
 //!
 //! # Adding a command or a new form of one
@@ -128,6 +128,12 @@ impl Command {
             | Command::RecordMembership(_)
             | Command::RewrapSecrets(_) => FIRST_VERSION,
             Command::ReopenEnrollment(_) => IDENTITY_FROM,
+            Command::CreateSink(c) if c.device_time.is_some() => {
+                sink_version(Some(&c.sink_type), None, true).max(SAFE_DEFAULTS_FROM)
+            }
+            Command::UpdateSink(c) if c.device_time.is_some() => {
+                sink_version(c.sink_type.as_ref(), None, true).max(SAFE_DEFAULTS_FROM)
+            }
             Command::CreateSink(c) if c.payload.is_some() || c.redaction.is_some() => {
                 sink_version(Some(&c.sink_type), None, true).max(IMAGES_FROM)
             }
@@ -284,6 +290,9 @@ impl Command {
             Command::ChangeSecuritySettings(_) => SECURITY_SETTINGS_FROM,
             Command::RecordUptime(_) => UPTIME_FROM,
             Command::SetPolicies(SetPolicies { peat_defaults: Some(_), .. }) => SAFE_DEFAULTS_FROM,
+            Command::SetPolicies(c) if c.policies.iter().any(|one| one.time_field.is_some()) => {
+                SAFE_DEFAULTS_FROM
+            }
             Command::SetPolicies(SetPolicies { policies, .. })
                 if policies
                     .iter()
@@ -369,6 +378,7 @@ impl NewEvent {
     /// Returns the version that a cluster must have for this event.
     pub fn minimum_version(&self) -> u16 {
         match self.body {
+            _ if self.reported_time.is_some() => SAFE_DEFAULTS_FROM,
             _ if self.deletion().is_some() => POLICIES_FROM,
             _ if self.images.is_some() => IMAGES_FROM,
             _ if self.wrapping.is_some() || self.too_deep.is_some() => PEAT_NODE_FROM,

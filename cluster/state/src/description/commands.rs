@@ -345,6 +345,7 @@ fn update_sink(c: &UpdateSink) -> Description<'_> {
             attempts_max: None,
             name: None,
             unwrap_value: None,
+            device_time: None,
             payload: None,
             redaction: None,
         }

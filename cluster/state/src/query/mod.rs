@@ -114,9 +114,7 @@ pub use organization::{
     counters, has_organization, organization, organization_row, organizations,
     organizations_in_use, organizations_with_events,
 };
-pub use past_version::{
-    next_with_past_versions, past_version_after, past_version_at, scan_past_versions,
-};
+pub use past_version::{next_with_past_versions, past_version_after, scan_past_versions};
 pub use presence::{
     contact_hours, device_presence, device_presences, presence_after_removal, presence_settings,
 };

@@ -6,26 +6,22 @@ use crate::keys;
 use crate::record::PastVersion;
 use crate::space::{ReadError, Reader, Space};
 
-/// Returns the superseded version that was current at a time (Unix ms); `None` if it wasn't kept.
-pub fn past_version_at(
-    reader: &dyn Reader,
-    formation: (&OrgId, &AppId),
-    document: &DocumentKey,
-    at: u64,
-) -> Result<Option<PastVersion>, ReadError> {
-    Ok(past_version_after(reader, formation, document, at)?.filter(|version| version.from <= at))
-}
-
-/// Returns the oldest kept version that was superseded after a time (Unix ms).
+/// Returns the oldest kept version that was superseded after a time (Unix ms), and that `is_wanted`.
 pub fn past_version_after(
     reader: &dyn Reader,
     formation: (&OrgId, &AppId),
     document: &DocumentKey,
     at: u64,
+    is_wanted: &dyn Fn(&PastVersion) -> bool,
 ) -> Result<Option<PastVersion>, ReadError> {
     let start = keys::past_version(formation, document, at.saturating_add(1), 0);
     let range = (start, keys::past_version_range(formation, Some(document)).1);
-    Ok(super::records(reader, Space::DocumentCheckpoint, &range, 1)?.pop())
+    let mut found = None;
+    scan_records(reader, Space::DocumentCheckpoint, &range, false, &mut |_, version| {
+        found = Some(version).filter(is_wanted);
+        found.is_none()
+    })?;
+    Ok(found)
 }
 
 /// Visits a document's kept versions, newest first, until `visit` returns `false`. `before` is the `until` and the

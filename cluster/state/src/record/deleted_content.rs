@@ -54,6 +54,7 @@ impl DeletedContent {
         event.patches = b"[]".to_vec();
         event.provenance = Some(Provenance::default());
         event.wrapping = None;
+        event.device_time = None;
         event.images = Some(Images::default());
     }
 }

@@ -227,6 +227,7 @@ fn blank(run: &mut EventRun) -> bool {
             patches: b"[]".to_vec(),
             wrapping: None,
             images: Some(Images::default()),
+            device_time: None,
         };
     }
     run.kind = EventKind::Tombstone;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-use super::{Divergence, DocumentCheckpoint, Floor};
+use super::{ClockReading, DeviceTime, Divergence, DocumentCheckpoint, Floor, TimeOrder};
 use crate::ids::{DocumentKey, Hash32, PublicKey};
 
 /// A document's head record. Its bytes are a base (saved form, in parts) and changes after it.
@@ -59,9 +59,20 @@ pub struct Document {
     /// command: an estimate of their size. They are at or below `base_sequence`. Since version 8.
     #[n(14)]
     pub replaced_bytes: Option<u64>,
+    /// The newest event's [`super::JournalEvent::device_time`]. Since version 12.
+    #[n(15)]
+    pub device_time: Option<DeviceTime>,
+    /// Set once a version has had a plausible time. Since version 12.
+    #[n(16)]
+    pub time_order: Option<TimeOrder>,
 }
 
 impl Document {
+    /// Returns what the current version's time field held.
+    pub fn clock_reading(&self) -> Option<ClockReading> {
+        self.device_time.as_ref().map(|time| time.reading)
+    }
+
     /// Whether the document has a stored history: it is live, or its deletion has kept that.
     pub fn has_history(&self) -> bool {
         !self.deleted || self.bytes > 0
@@ -137,6 +148,9 @@ pub struct Arrival {
     /// The mesh node that sent the change: its writer, or a node that relayed the change.
     #[n(1)]
     pub sender: PublicKey,
+    /// What the time field held after the change's event. Since version 12.
+    #[n(2)]
+    pub clock_reading: Option<ClockReading>,
 }
 
 /// A document in a listing.

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 use serde::Serialize;
 
-use super::Images;
+use super::{DeviceTime, Images};
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 
@@ -94,6 +94,8 @@ pub struct JournalEvent {
     /// The document before and after the event; `None` unless one of the organization's sinks
     /// [needed them](super::Sink::needs_images) at the time, or the collection's policy kept versions. Since version 8.
     pub images: Option<Images>,
+    /// When the device wrote the version; `None` for a deletion, or if the collection had no time field. Since version 12.
+    pub device_time: Option<DeviceTime>,
 }
 
 impl JournalEvent {
@@ -202,6 +204,9 @@ pub struct RunEvent {
     /// Becomes [`JournalEvent::images`] when the run is read.
     #[n(3)]
     pub images: Option<Images>,
+    /// Becomes [`JournalEvent::device_time`] when the run is read.
+    #[n(4)]
+    pub device_time: Option<DeviceTime>,
 }
 
 impl JournalRow {
@@ -219,6 +224,7 @@ impl JournalRow {
                 patches: event.patches,
                 wrapping: event.wrapping,
                 images: event.images,
+                device_time: event.device_time,
             }],
             provenance: event.provenance,
         };
@@ -297,7 +303,7 @@ impl EventRun {
         let numbered = (document_sequence..).zip(events);
         let left = numbered.skip(usize::try_from(skipped).unwrap_or(usize::MAX));
         left.map(move |(document_sequence, event)| {
-            let RunEvent { change_hash, patches, wrapping, images } = event;
+            let RunEvent { change_hash, patches, wrapping, images, device_time } = event;
             JournalEvent {
                 event_id: event_id(org, &app_id, &document, kind, &change_hash),
                 app_id: app_id.clone(),
@@ -311,6 +317,7 @@ impl EventRun {
                 provenance: provenance.clone(),
                 wrapping,
                 images,
+                device_time,
             }
         })
     }

@@ -18,6 +18,7 @@ mod deleted_content;
 mod deletion;
 mod delivery;
 pub(crate) mod device_keys;
+mod device_time;
 pub(crate) mod differences;
 mod directory;
 mod divergence;
@@ -94,6 +95,9 @@ pub use delivery::{
     ATTEMPTS_KEPT, Attempt, DeliveryFailure, Halt, HaltCause, REPAIRS_KEPT, Repair, SinkHistory,
 };
 pub use device_keys::{FORMER_KEYS_MAX, FormerKey, FormerKeys, KeyChange};
+pub use device_time::{
+    CLOCK_AHEAD_MS_MAX, ClockReading, DEVICE_TIME_MIN, DeviceTime, ReportedTime, TimeOrder,
+};
 pub use differences::KnownDifferences;
 pub use directory::{
     ALIASES_MAX, DIRECTORY_ENTRIES_MAX, DIRECTORY_TRUST_MS_DEFAULT, Directory, DirectoryEntry,

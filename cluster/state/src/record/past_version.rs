@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use super::ClockReading;
 use crate::ids::PublicKey;
 
 /// Maximum size of a kept version's JSON, in bytes. A larger version leaves a gap.
@@ -29,4 +30,10 @@ pub struct PastVersion {
     /// Whether the content is inside peat-node's wrapper.
     #[n(5)]
     pub is_wrapped: bool,
+    /// What its time field held. Since version 12.
+    #[n(6)]
+    pub clock_reading: Option<ClockReading>,
+    /// Its successor's time by the device's clock, in Unix ms, if that is plausible. Since version 12.
+    #[n(7)]
+    pub until_device_time: Option<u64>,
 }

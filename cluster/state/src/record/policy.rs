@@ -49,6 +49,9 @@ pub struct CollectionPolicy {
     /// The dotted path of the longitude, which is set together with that of the latitude.
     #[n(9)]
     pub longitude_field: Option<String>,
+    /// The dotted path of the time at which the device wrote a version. Since version 12.
+    #[n(10)]
+    pub time_field: Option<String>,
 }
 
 impl CollectionPolicy {
@@ -84,6 +87,7 @@ impl CollectionPolicy {
             keep_versions_ms: _,
             latitude_field: _,
             longitude_field: _,
+            time_field: _,
         } = self;
         expire_after_ms.is_some() || *expire_unheld || *soft_delete || *ignore
     }
@@ -116,6 +120,8 @@ impl CollectionPolicy {
                 "must have at most {VERSION_FIELDS_MAX} dotted paths, such as `meta.updated_at`"
             );
             ("version_fields", rule)
+        } else if !self.time_field.iter().all(is_path) {
+            ("time_field", "must be a dotted path, such as `gps.time`".to_owned())
         } else {
             let field = match (&self.latitude_field, &self.longitude_field) {
                 (None, None) => None,
@@ -144,6 +150,7 @@ impl std::fmt::Display for CollectionPolicy {
             self.keep_versions_ms.map(|ms| format!("keep_versions_ms={ms}")),
             self.latitude_field.as_ref().map(|path| format!("latitude_field={path}")),
             self.longitude_field.as_ref().map(|path| format!("longitude_field={path}")),
+            self.time_field.as_ref().map(|path| format!("time_field={path}")),
         ];
         let settings: Vec<String> = settings.into_iter().flatten().collect();
         write!(f, "{}({})", self.collection, settings.join(" "))
@@ -163,8 +170,8 @@ pub struct CollectionPolicies {
     /// Unix time in ms of that command.
     #[n(2)]
     pub changed_at: u64,
-    /// `Some(true)` if the version fields of [`super::PEAT_PRESET`] and `_deleted` apply beneath the policies. Nobody has
-    /// vouched for them, so they never destroy or hide a version. Since version 12.
+    /// `Some(true)` if the version fields of [`super::PEAT_PRESET`], Peat's time fields and `_deleted` apply beneath the
+    /// policies. Nobody has vouched for them, so they never destroy or hide a version. Since version 12.
     #[n(3)]
     pub peat_defaults: Option<bool>,
 }

@@ -70,6 +70,9 @@ pub struct Sink {
     /// The fields to drop or hash; `None` instead of empty lists. Since version 8.
     #[n(15)]
     pub redaction: Option<Redaction>,
+    /// Whether events have the device's time; `None` is false. Since version 12.
+    #[n(16)]
+    pub device_time: Option<bool>,
 }
 
 impl Sink {

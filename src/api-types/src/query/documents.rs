@@ -111,7 +111,7 @@ pub struct ContentQuery {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
     /// A condition such as `battery < 20 and status = "active"`, or in the syntax of SCIM filters. Besides the dotted
-    /// paths of the content, it can use `@key`, `@collection`, `@id`, `@modified` and `@sender`.
+    /// paths of the content, it can use `@key`, `@collection`, `@id`, `@modified`, `@device_time` and `@sender`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub filter: Option<String>,
     /// Only documents whose key or values contain each of these words, ignoring case.
@@ -145,17 +145,33 @@ pub struct ErasureQuery {
 #[into_params(parameter_in = Query)]
 #[non_exhaustive]
 pub struct AsOfQuery {
-    /// Reads what the gateway had at this Unix time in ms. For a latest-only document, the collection's policy must keep
+    /// Reads the documents as of this Unix time in ms. For a latest-only document, the collection's policy must keep
     /// versions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<u64>,
+    /// Whose time `at` is: `device` (the default) if the collection has a time field, or `gateway` for what the gateway
+    /// had then.
+    #[param(value_type = Option<String>)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clock: Option<Clock>,
 }
 
 impl AsOfQuery {
     /// Selects a Unix time in ms, or the present.
-    pub fn new(at: Option<u64>) -> Self {
-        Self { at }
+    pub fn new(at: Option<u64>, clock: Option<Clock>) -> Self {
+        Self { at, clock }
     }
+}
+
+/// Which of a version's two times a read goes by.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Clock {
+    /// When the device wrote it. In a collection without a time field, this is the same as `Gateway`.
+    #[default]
+    Device,
+    /// When the gateway observed it.
+    Gateway,
 }
 
 /// Asks for the number of matches.
@@ -186,9 +202,13 @@ pub struct VersionsQuery {
     /// Only versions that were current at this Unix time in ms, or later.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<u64>,
-    /// Only versions that were observed by this Unix time in ms.
+    /// Only versions whose time is at most this Unix time in ms.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<u64>,
+    /// Whose time selects and orders the versions: `device` (the default) if the collection has a time field, or `gateway`.
+    #[param(value_type = Option<String>)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clock: Option<Clock>,
     /// The comma-separated dotted paths to return instead of the whole content.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fields: Option<String>,

@@ -5,6 +5,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
+use crate::DeviceTimeView;
 use crate::exact_json::ExactJson;
 
 /// A document with its content.
@@ -18,6 +19,9 @@ pub struct DocumentView {
     pub document_sequence: u64,
     /// Unix time in ms of the document's newest event.
     pub last_modified: u64,
+    /// When the device wrote this version. Absent with `heads`, or if the collection has no time field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device_time: Option<DeviceTimeView>,
     /// Whether the document is deleted.
     pub deleted: bool,
     /// The document's stored size in bytes, including history.

@@ -1,5 +1,6 @@
 //! The results of a document query, and the versions that a policy keeps.
 
+use peat_gateway_state::record::ClockReading;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -60,6 +61,9 @@ pub struct ObservedVersion {
     pub doc_id: String,
     /// Unix time in ms at which the gateway observed this version.
     pub last_modified: u64,
+    /// When the device wrote it. Absent if the collection has no time field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device_time: Option<DeviceTimeView>,
     /// The device that sent it, which is its writer or a relay: a node ID, or else an endpoint ID.
     pub received_from: Option<String>,
     /// The position in the content, if there is one.
@@ -67,6 +71,32 @@ pub struct ObservedVersion {
     /// The document's JSON, or an object of the requested fields by their paths. Null for a deletion.
     #[schema(value_type = Value)]
     pub content: Box<RawValue>,
+}
+
+/// When a device wrote a version, according to the collection's time field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct DeviceTimeView {
+    /// Unix time in ms. With a `fallback`, it is the time at which the gateway observed the version.
+    pub unix_ms: u64,
+    /// Why the device's own time isn't used: it is `missing`, `implausible`, `ahead` of the gateway's, or `unrecorded` for
+    /// a deletion and for a version that predates the time field. More values may be added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fallback: Option<String>,
+    /// With the fallback `ahead`: by how many ms.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ahead_ms: Option<u64>,
+}
+
+impl DeviceTimeView {
+    /// Describes the time of a version that the gateway observed at a Unix time in ms.
+    pub fn new(reading: Option<ClockReading>, observed_at: u64) -> Self {
+        Self {
+            unix_ms: reading.and_then(ClockReading::plausible).unwrap_or(observed_at),
+            fallback: reading.map_or(Some("unrecorded"), ClockReading::fallback).map(str::to_owned),
+            ahead_ms: if let Some(ClockReading::Ahead(ms)) = reading { Some(ms) } else { None },
+        }
+    }
 }
 
 /// A position in WGS 84.

@@ -40,6 +40,10 @@ pub struct PolicyRule {
     /// The dotted path of the longitude.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub longitude_field: Option<String>,
+    /// The dotted path of the time at which the device wrote a version. With `peat_defaults`, the default is Peat's own
+    /// field, such as `timestamp`. Requires cluster version 12.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_field: Option<String>,
 }
 
 impl PolicyRule {
@@ -64,6 +68,7 @@ impl From<PolicyRule> for CollectionPolicy {
         policy.keep_versions_ms = rule.keep_versions_ms;
         policy.latitude_field = rule.latitude_field;
         policy.longitude_field = rule.longitude_field;
+        policy.time_field = rule.time_field;
         policy.expire_unheld = rule.expire_unheld;
         policy.soft_delete = rule.soft_delete;
         policy.ignore = rule.ignore;
@@ -84,6 +89,7 @@ impl From<CollectionPolicy> for PolicyRule {
             keep_versions_ms,
             latitude_field,
             longitude_field,
+            time_field,
             ..
         } = policy;
         Self {
@@ -97,6 +103,7 @@ impl From<CollectionPolicy> for PolicyRule {
             keep_versions_ms,
             latitude_field,
             longitude_field,
+            time_field,
         }
     }
 }
@@ -112,7 +119,7 @@ pub struct PoliciesBody {
     /// Appends Peat's own policies, including expiry, except for the patterns that `policies` has.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub preset: bool,
-    /// Whether Peat's version fields and `_deleted` apply beneath the policies. If omitted, this stays as it is.
+    /// Whether Peat's version fields, time fields and `_deleted` apply beneath the policies. If omitted, this stays as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peat_defaults: Option<bool>,
 }
@@ -162,7 +169,7 @@ impl PoliciesBody {
 pub struct PoliciesView {
     /// The policies, in order. The first that matches a collection applies.
     pub policies: Vec<PolicyRule>,
-    /// Whether Peat's version fields and `_deleted` apply beneath the policies. They do in a new formation.
+    /// Whether Peat's version fields, time fields and `_deleted` apply beneath the policies. They do in a new formation.
     #[serde(default)]
     pub peat_defaults: bool,
     /// The revision of the policies, also sent as `ETag`, for `If-Match`.

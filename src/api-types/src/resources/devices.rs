@@ -76,6 +76,9 @@ pub struct DeviceUnit {
     pub doc_id: String,
     /// Unix time in ms at which the gateway observed the latest version of that document.
     pub last_modified: u64,
+    /// When the device wrote that version. Absent if the collection has no time field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device_time: Option<crate::DeviceTimeView>,
     /// Up to 24 numbers, booleans and short texts of the two documents, by their dotted paths.
     pub values: BTreeMap<String, Value>,
     /// The keys of its heartbeat and of its documents with a position, up to 20.

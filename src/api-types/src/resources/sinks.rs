@@ -166,6 +166,9 @@ pub struct SinkView {
     #[serde(default)]
     #[schema(required = true)]
     pub unwrap_value: bool,
+    /// Whether events have `device_time_ms`, if their collection has a time field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub device_time: bool,
     /// How events describe their documents.
     #[serde(default)]
     #[schema(required = true)]
@@ -209,6 +212,7 @@ impl SinkView {
             order: sink.order.unwrap_or_default().into(),
             attempts_max: sink.attempts_max,
             unwrap_value: sink.unwrap_value == Some(true),
+            device_time: sink.device_time == Some(true),
             payload: sink.payload.unwrap_or_default().into(),
             redact: sink.redaction.map(RedactedFields::from),
             options: Some(options).filter(|set| *set != SinkOptions::default()),
@@ -233,6 +237,7 @@ redacted_debug!(SinkView {
     order,
     attempts_max,
     unwrap_value,
+    device_time,
     payload,
     redact,
     options,

@@ -54,6 +54,9 @@ pub struct SinkSpec<Secrets = Credentials> {
     /// Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper. Default: true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unwrap_value: Option<bool>,
+    /// Whether events have `device_time_ms`, if their collection has a time field. Default: true for a new sink.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub device_time: Option<bool>,
     /// How events describe their documents. Default: `patches`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub payload: Option<PayloadView>,
@@ -86,6 +89,7 @@ impl<Secrets> SinkSpec<Secrets> {
             order: self.order,
             attempts_max: self.attempts_max,
             unwrap_value: self.unwrap_value,
+            device_time: self.device_time,
             payload: self.payload,
             redact: self.redact,
             accept_similar_fields: self.accept_similar_fields,
@@ -145,6 +149,7 @@ impl From<&SinkView> for SinkSpec {
             order: Some(sink.order),
             attempts_max: sink.attempts_max,
             unwrap_value: Some(sink.unwrap_value),
+            device_time: Some(sink.device_time),
             payload: Some(sink.payload),
             redact: sink.redact.clone(),
             options: sink.options.clone(),

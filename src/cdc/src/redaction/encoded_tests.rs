@@ -85,6 +85,7 @@ fn events(key: &str, content: &Value) -> [JournaledEvent; 3] {
             provenance: None,
             wrapping: None,
             images: Some(images),
+            device_time: None,
         };
         JournaledEvent { sequence: 1, event }
     };
@@ -114,6 +115,7 @@ fn renderer(bits: u8, path: Option<&str>) -> Renderer {
         name: None,
         credentials_set_at: None,
         unwrap_value: Some(true),
+        device_time: None,
         payload: Some(if has(0) { Payload::State } else { Payload::Patches }),
         redaction: path.map(|_| Redaction { drop: fields(has(1)), hash: fields(!has(1)) }),
     };

@@ -83,6 +83,15 @@ impl Redactor {
         out.into_bytes()
     }
 
+    /// Whether the whole value at a dotted path is delivered as it is.
+    pub(crate) fn delivers(&self, path: &str) -> bool {
+        let descend = |position, key| match self.fields.rule(position, key) {
+            Rule::Descend(below) => Some(below),
+            Rule::Drop | Rule::Hash => None,
+        };
+        path.split('.').try_fold(self.fields.root(), descend).is_some_and(Position::is_clear)
+    }
+
     /// Redacts the content of each version in a [`summary`](crate::versions::summary). Returns an empty array if
     /// the summary can't be parsed.
     pub(crate) fn versions(&self, summary: &str) -> String {

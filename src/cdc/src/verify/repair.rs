@@ -149,6 +149,7 @@ impl Verification {
             provenance: Some(Provenance::default()),
             wrapping: None,
             images: None,
+            device_time: None,
         };
         Ok(JournaledEvent { sequence: 0, event })
     }

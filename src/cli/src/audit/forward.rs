@@ -16,7 +16,7 @@ use crate::sink::destination::Destination;
 use crate::{Context, Exit, Failure};
 
 /// Sink options that apply only to documents.
-const FOR_DOCUMENTS: [&str; 14] = [
+const FOR_DOCUMENTS: [&str; 15] = [
     "formations",
     "collections",
     "kinds",
@@ -24,6 +24,7 @@ const FOR_DOCUMENTS: [&str; 14] = [
     "order",
     "attempts_max",
     "unwrap_value",
+    "device_time",
     "payload",
     "drop_fields",
     "hash_fields",
@@ -196,6 +197,9 @@ fn spec(destination: Destination, stored: Option<&Value>) -> Result<SinkSpec, Fa
     let sink = destination.spec(stored, &Process)?;
     if sink.name.is_some() || sink.unwrap_value.is_some() {
         return Err(invalid("--name and --unwrap-value apply only to sinks"));
+    }
+    if sink.device_time.is_some() {
+        return Err(invalid("--device-time applies only to sinks"));
     }
     if sink.payload.is_some() || sink.redact.is_some() {
         return Err(invalid(

@@ -13,6 +13,7 @@ pub(super) fn keep(desired: &mut Desired, live: &Live) {
         let Some(stored) = live.resources.get(&declared.resource.key()) else { continue };
         match (&mut declared.resource.spec, &stored.resource.spec) {
             (Spec::Sink(new), Spec::Sink(old)) => {
+                new.device_time = new.device_time.or(old.device_time);
                 if let Some((new, old)) = new.sink_type.as_mut().zip(old.sink_type.as_ref()) {
                     keep_transport(new, old);
                 }

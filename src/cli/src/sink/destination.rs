@@ -50,6 +50,9 @@ pub(crate) struct Destination {
     /// Whether events contain the JSON inside peat-node's {"value": "…"} wrapper. Defaults to true for new sinks
     #[arg(long, value_name = "BOOL")]
     unwrap_value: Option<bool>,
+    /// Whether events have `device_time_ms`, the time in their collection's time field. Defaults to true for new sinks
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    device_time: Option<bool>,
     /// What events contain: the whole document before and after (state, recommended), or what changed (patches,
     /// the default)
     #[arg(long, value_parser = one_of([("patches", PayloadView::Patches), ("state", PayloadView::State)]))]
@@ -115,6 +118,7 @@ impl Destination {
         spec.order = self.order;
         spec.attempts_max = self.attempts_max;
         spec.unwrap_value = self.unwrap_value;
+        spec.device_time = self.device_time;
         spec.payload = self.payload;
         Ok(spec)
     }

@@ -239,6 +239,7 @@ const DETAIL_COLUMNS: &[Column] = columns! { SinkView:
     ("ORDER", order),
     ("ATTEMPTS MAX", attempts_max),
     ("UNWRAP VALUE", unwrap_value),
+    ("DEVICE TIME", device_time),
     ("DROPPED FIELDS", redact?.drop),
     ("HASHED FIELDS", redact?.hash),
 };

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use peat_gateway_api_types::query::AsOfQuery;
 use peat_gateway_api_types::{ApplicationKeyView, DocumentView};
 use peat_gateway_documents::AsOf;
 use peat_gateway_keys::{Binding, SecretKind};
@@ -29,8 +30,8 @@ const SAMPLED_BYTES_MAX: u64 = 256 << 10;
 type SealedKey = ([u8; 16], SealedSecret);
 
 impl Documents {
-    /// Like [`Documents::get`], with decoded content. A decrypted read has an audit entry of its own. With `at`, a Unix
-    /// time in ms, it ignores `options` and returns the version that was current then.
+    /// Like [`Documents::get`], with decoded content. A decrypted read has an audit entry of its own. With a time in
+    /// `as_of`, it ignores `options` and returns the version that was current then.
     ///
     /// # Errors
     /// `not_found`, `version_not_kept`, and `decryption_failed` if the formation's key is missing or wrong.
@@ -40,7 +41,7 @@ impl Documents {
         ids: (&str, &str),
         key: &str,
         rendering: (ReadOptions, Decoding),
-        at: Option<u64>,
+        as_of: AsOfQuery,
     ) -> Result<Reply<DocumentView>, Error> {
         let (org, app) = ids;
         let (options, decoding) = rendering;
@@ -52,9 +53,9 @@ impl Documents {
             application_key = self.open_key(&scope, sealed).await?;
         }
         let read = self.with_document(call, org, app, key, decoding.decrypt, move |loaded| {
-            at.map_or_else(
+            as_of.at.map_or_else(
                 || Ok(AsOf::Known(loaded.view(&options)?.into())),
-                |at| loaded.view_at(at),
+                |at| loaded.view_at(at, as_of.clock.unwrap_or_default()),
             )
         });
         let Reply { value, index } = read.await?;

@@ -74,8 +74,8 @@ fn terms(
     let policies = query::collection_policies(reader, org, app)?;
     let mut last_version = None;
     if let Some(policy) = policies.of(key).filter(|policy| !policy.version_fields.is_empty()) {
-        let current = Source::new(reader, (org, app), &mut ContentCache::default())?
-            .version((key, &head), None)?;
+        let current =
+            Source::new(reader, (org, app), &mut ContentCache::default())?.version(key, &head)?;
         last_version =
             current.and_then(|one| Content::parse(&one.json?).version(&policy.version_fields));
     }

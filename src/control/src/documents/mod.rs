@@ -19,7 +19,7 @@ mod version_list;
 use peat_gateway_api_types::DocumentView;
 pub use peat_gateway_documents::query::devices_csv;
 use peat_gateway_documents::{self as documents, LoadedDocument};
-pub use peat_gateway_documents::{Form, ReadOptions};
+pub use peat_gateway_documents::{Form, ReadOptions, reported_time};
 use peat_gateway_keys::Keyring;
 use peat_gateway_state::record::AuditAction;
 use peat_gateway_state::{Reader, query};

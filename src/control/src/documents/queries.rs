@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use peat_gateway_api_types::query::ContentQuery;
+use peat_gateway_api_types::query::{AsOfQuery, ContentQuery};
 use peat_gateway_api_types::{DocumentView, ObservedVersion, QueryResult, QueryWarning};
 use peat_gateway_documents::AsOf;
 pub use peat_gateway_documents::query::Format;
@@ -76,11 +76,11 @@ impl Documents {
         &self,
         call: &Call,
         formation: (&str, &str),
-        query: (&ContentQuery, Option<u64>),
+        query: (&ContentQuery, AsOfQuery),
         page: QueryPage,
     ) -> Result<Reply<QueryResult>, Error> {
         let (org, app) = formation;
-        let (parameters, at) = query;
+        let (parameters, as_of) = query;
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
         let extent = if page.with_total { Extent::Total } else { Extent::Page };
         let cursor = page.cursor.as_deref();
@@ -88,9 +88,9 @@ impl Documents {
             .and_then(|cursor| cursor.split_once(' '))
             .and_then(|(view, rest)| Some((view.parse::<u64>().ok()?, rest)));
         let cursor = named.map(|(_, rest)| rest).or(cursor);
-        let scan = Scan::new(Query::parse(parameters, at)?, extent, page.limit, cursor)?;
+        let scan = Scan::new(Query::parse(parameters, as_of)?, extent, page.limit, cursor)?;
         let (current, scope) =
-            self.read(call, org, app, "query", &describe(parameters, at)).await?;
+            self.read(call, org, app, "query", &describe(parameters, as_of.at)).await?;
         let id = ViewId::of(&current, &scope)?;
         let listings = &self.query_thread.listings;
         let wanted = id.at(named.map_or(id.sequence, |(sequence, _)| sequence));
@@ -126,15 +126,15 @@ impl Documents {
         &self,
         call: &Call,
         formation: (&str, &str),
-        query: (&ContentQuery, Option<u64>),
+        query: (&ContentQuery, AsOfQuery),
         format: Format,
     ) -> Result<Reply<QueryExport>, Error> {
         let (org, app) = formation;
-        let (parameters, at) = query;
+        let (parameters, as_of) = query;
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let scan = format.scan(Query::parse(parameters, at)?)?;
+        let scan = format.scan(Query::parse(parameters, as_of)?)?;
         let (session, index) =
-            self.begin(call, org, app, "export", &describe(parameters, at)).await?;
+            self.begin(call, org, app, "export", &describe(parameters, as_of.at)).await?;
         let (session, scan) = finish(session, scan).await?;
         let total = scan.total();
         let is_complete = scan.is_complete();

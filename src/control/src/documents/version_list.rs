@@ -1,7 +1,7 @@
 //! Lists and exports the versions of a document. (ADR 0069)
 
 use peat_gateway_api_types::query::VersionsQuery;
-use peat_gateway_documents::query::{Fields, Format, Source, versions_file};
+use peat_gateway_documents::query::{Fields, Format, Source, VersionRange, versions_file};
 use peat_gateway_state::ids::DocumentKey;
 
 use super::Documents;
@@ -21,12 +21,7 @@ const EXPORT_BYTES_MAX: usize = 16 << 20;
 struct Selection {
     key: DocumentKey,
     fields: Fields,
-    from: u64,
-    until: u64,
-    /// The position of the previous page's last version.
-    before: Option<(u64, u64)>,
-    limit: usize,
-    bytes_max: usize,
+    range: VersionRange,
 }
 
 impl Documents {
@@ -45,8 +40,8 @@ impl Documents {
         let (parameters, page) = request;
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
         let mut selection = Selection::new(key, &parameters, page.limit, PAGE_BYTES)?;
-        let before = page.cursor.as_deref().map(serde_json::from_str::<(u64, u64)>).transpose();
-        selection.before = before.map_err(|_| {
+        let cursor = page.cursor.as_deref().map(serde_json::from_str).transpose();
+        selection.range.cursor = cursor.map_err(|_| {
             Error::new(Kind::Invalid, "invalid_query", "the cursor belongs to another listing")
         })?;
         let (session, index) =
@@ -101,40 +96,23 @@ impl Selection {
         Ok(Self {
             key: document_key(key)?,
             fields: Fields::parse(parameters.fields.as_deref())?,
-            from: parameters.from.unwrap_or(0),
-            until: parameters.until.unwrap_or(u64::MAX),
-            before: None,
-            limit,
-            bytes_max,
+            range: VersionRange {
+                from: parameters.from.unwrap_or(0),
+                until: parameters.until.unwrap_or(u64::MAX),
+                clock: parameters.clock.unwrap_or_default(),
+                cursor: None,
+                limit,
+                bytes_max,
+            },
         })
     }
 
     fn read(&self, source: &mut Source<'_>) -> Result<VersionPage, Error> {
         let key = &self.key;
         let head = source.head(key)?.ok_or_else(|| Error::not_found("document", key.as_str()))?;
-        let mut found = Vec::new();
-        if self.before.is_none() && head.last_modified <= self.until {
-            let current = source.version((key, &head), None)?;
-            found.extend(current.map(|version| ((u64::MAX, head.document_sequence), version)));
-        }
-        let mut bytes = 0;
-        let mut has_more = false;
-        source.scan_past(
-            key,
-            self.before,
-            self.until,
-            |position @ (superseded_at, _), version| {
-                let is_in_range = superseded_at > self.from;
-                has_more = is_in_range && (found.len() >= self.limit || bytes >= self.bytes_max);
-                let is_listed = is_in_range && !has_more;
-                bytes += version.json.as_ref().map_or(0, |json| json.len());
-                found.extend(is_listed.then_some((position, version)));
-                is_listed
-            },
-        )?;
-        let last = found.last().filter(|_| has_more);
-        let cursor = last.map(|(position, _)| serde_json::json!(position).to_string());
-        let rows = found.iter().map(|(_, version)| source.describe(key, version, &self.fields));
+        let (versions, cursor) = source.versions(key, &head, self.range)?;
+        let cursor = cursor.map(|cursor| serde_json::json!(cursor).to_string());
+        let rows = versions.iter().map(|version| source.describe(key, version, &self.fields));
         Ok((rows.collect::<Result<_, _>>()?, cursor))
     }
 }

@@ -30,6 +30,7 @@ use peat_gateway_keys::Keyring;
 use peat_gateway_state::command::{CreateSink, DeleteSink, SeekSink, SeekTarget};
 use peat_gateway_state::ids::{NAME_BYTES_MAX, OrgId, SinkId};
 use peat_gateway_state::record::{EventKind, Payload, Redaction, Sink, SinkFilter, SinkStart};
+use peat_gateway_state::version_gates::SAFE_DEFAULTS_FROM;
 use peat_gateway_state::{Command, Outcome, Reader, query};
 
 use crate::access::{Operation, Resource, authorize};
@@ -137,6 +138,11 @@ impl Sinks {
         if has_snapshots { SinkStart::Snapshot } else { SinkStart::Now }
     }
 
+    /// Omits a `device_time` that is off anyway, so that saying so works before an upgrade is finished, too.
+    fn device_time_option(&self, given: Option<bool>) -> Option<bool> {
+        given.filter(|is_on| *is_on || self.store.cluster_version() >= SAFE_DEFAULTS_FROM)
+    }
+
     /// Returns the command that creates a sink, and the signing secret if one was generated.
     async fn creation(
         &self,
@@ -155,6 +161,7 @@ impl Sinks {
         };
         let spec = new.spec;
         let filter = new.filter.unwrap_or_default();
+        let is_default = Some(self.store.cluster_version() >= SAFE_DEFAULTS_FROM);
         let command = Command::CreateSink(CreateSink {
             org_id: org_id.clone(),
             sink_id: sink_id.clone(),
@@ -166,6 +173,7 @@ impl Sinks {
             attempts_max: spec.attempts_max,
             name: checked_name(spec.name)?.filter(|name| !name.is_empty()),
             unwrap_value: spec.unwrap_value.or(Some(true)),
+            device_time: self.device_time_option(spec.device_time.or(is_default)),
             // The defaults are omitted, so that each setting has one stored form.
             payload: spec.payload.map(Payload::from).filter(|payload| *payload != Payload::Patches),
             redaction: spec.redact.map(Redaction::from).filter(|fields| !fields.is_empty()),

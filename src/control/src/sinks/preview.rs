@@ -88,6 +88,7 @@ fn preview(
     let is_reformatted = new_fields != old_fields
         || after.events.keep_fields != before.events.keep_fields
         || spec.payload.is_some_and(|new| Payload::from(new) != sink.payload.unwrap_or_default())
+        || spec.device_time.is_some_and(|new| new != (sink.device_time == Some(true)))
         || spec.unwrap_value.is_some_and(|new| new != (sink.unwrap_value == Some(true)));
     let reasons = [
         (

@@ -75,6 +75,7 @@ impl Sinks {
             attempts_max: spec.attempts_max,
             name: checked_name(spec.name)?,
             unwrap_value: spec.unwrap_value,
+            device_time: self.device_time_option(spec.device_time),
             payload: spec.payload.map(Into::into),
             redaction: spec.redact.map(Into::into),
         };

@@ -40,6 +40,7 @@ pub(super) fn change_at(cluster: &Memory, key: &str, document: &mut AutoCommit, 
                 wrapping: None,
                 images: None,
                 too_deep: None,
+                reported_time: None,
             })
         })
         .collect();

@@ -97,7 +97,7 @@ pub(super) fn written_time(value: &Value) -> Option<i128> {
 }
 
 /// Like [`written_time`], and also takes a number for a Unix time in the unit that its size suggests.
-pub(super) fn time(value: &Value) -> Option<i128> {
+pub(crate) fn time(value: &Value) -> Option<i128> {
     written_time(value).or_else(|| {
         let number = number(value)?;
         if let Some(whole) = number.as_i128() {

@@ -19,7 +19,9 @@ const DOCUMENTS_MAX: usize = 250_000;
 /// Maximum number of documents per part.
 const PART_DOCUMENTS_MAX: usize = 2000;
 /// The columns and properties that describe a document, besides its own fields.
-const METADATA: [&str; 2] = ["doc_id", "last_modified"];
+const METADATA: &[&str] = &["doc_id", "last_modified"];
+/// The same in a file with a collection that has a time field.
+const TIMED_METADATA: &[&str] = &["doc_id", "last_modified", "device_time", "device_time_fallback"];
 /// The number of digits that a spreadsheet keeps of a number.
 const SPREADSHEET_DIGITS_MAX: usize = 15;
 /// Without this at its start, Excel misreads a CSV file whose text isn't ASCII.
@@ -84,6 +86,7 @@ pub struct Export {
 /// A file that is written in parts.
 struct File {
     format: Format,
+    metadata: &'static [&'static str],
     columns: Vec<String>,
     banner: Option<String>,
     /// Whether each row is another document, so that its key can be the ID of a GeoJSON feature.
@@ -107,7 +110,7 @@ impl Export {
             return Err(invalid("filter", problem));
         }
         let found = std::mem::take(&mut scan.columns);
-        let file = File::new(format, &scan.query.fields, found)?;
+        let file = File::new(format, &scan.query.fields, found, scan.has_device_time)?;
         Ok(Self { scan, file })
     }
 
@@ -159,13 +162,20 @@ pub fn versions_file(
             add_columns(&mut found, None, &content);
         }
     }
-    let mut file = File { banner, has_unique_keys: false, ..File::new(format, fields, found)? };
+    let has_device_time = versions.iter().any(|one| one.device_time.is_some());
+    let file = File::new(format, fields, found, has_device_time)?;
+    let mut file = File { banner, has_unique_keys: false, ..file };
     Ok(file.part(versions, true))
 }
 
 impl File {
     /// Starts a file whose columns are the chosen fields, or else those that were found in the documents.
-    fn new(format: Format, chosen: &Fields, found: BTreeSet<String>) -> Result<Self, InvalidQuery> {
+    fn new(
+        format: Format,
+        chosen: &Fields,
+        found: BTreeSet<String>,
+        has_device_time: bool,
+    ) -> Result<Self, InvalidQuery> {
         if found.len() > COLUMNS_MAX {
             let problem = format!(
                 "is required, because the documents have more than {COLUMNS_MAX} different fields"
@@ -174,6 +184,7 @@ impl File {
         }
         Ok(Self {
             format,
+            metadata: if has_device_time { TIMED_METADATA } else { METADATA },
             columns: chosen.0.iter().cloned().chain(found).collect(),
             banner: None,
             has_unique_keys: true,
@@ -197,6 +208,18 @@ impl File {
         Ok(part)
     }
 
+    /// Returns a row's value for each name in `metadata`.
+    fn metadata_of(&self, row: &ObservedVersion) -> impl Iterator<Item = Option<String>> {
+        let device_time = row.device_time.as_ref();
+        let values = [
+            Some(row.doc_id.clone()),
+            Some(time(row.last_modified)),
+            device_time.map(|one| time(one.unix_ms)),
+            device_time.and_then(|one| one.fallback.clone()),
+        ];
+        values.into_iter().take(self.metadata.len())
+    }
+
     fn write_csv(
         &self,
         part: &mut Vec<u8>,
@@ -210,10 +233,10 @@ impl File {
         if is_first {
             let is_taken = |name: &str| self.columns.iter().any(|column| column == name);
             let banner = self.banner.as_ref().map(|_| BANNER_FIELD);
-            let reserved = Vec::from_iter(METADATA.into_iter().chain(banner));
+            let reserved = Vec::from_iter(self.metadata.iter().copied().chain(banner));
             let name = |path: &String| escape_formulas(&own_name(path, &reserved, is_taken));
             let names = self.columns.iter().map(name).chain(banner.map(str::to_owned));
-            table.write_record(METADATA.map(str::to_owned).into_iter().chain(names))?;
+            table.write_record(self.metadata.iter().copied().map(str::to_owned).chain(names))?;
         }
         for row in rows {
             let members = fields::members(&row.content);
@@ -222,9 +245,8 @@ impl File {
                 .iter()
                 .map(|path| fields::at(&members, path).map(cell).unwrap_or_default())
                 .chain(self.banner.as_deref().map(text_cell));
-            table.write_record(
-                [text_cell(&row.doc_id), time(row.last_modified)].into_iter().chain(cells),
-            )?;
+            let metadata = self.metadata_of(row).map(|text| text_cell(&text.unwrap_or_default()));
+            table.write_record(metadata.chain(cells))?;
         }
         table.flush()
     }
@@ -247,12 +269,13 @@ impl File {
                 .position
                 .map(|at| json!({"type": "Point", "coordinates": [at.longitude, at.latitude]}));
             let key = to_raw_value(&row.doc_id)?;
-            let modified = to_raw_value(&time(row.last_modified))?;
+            let metadata = self.metadata_of(row).map(|value| to_raw_value(&value));
+            let metadata = metadata.collect::<Result<Vec<_>, _>>()?;
             let mut properties = fields::members(&row.content);
-            for (name, value) in METADATA.into_iter().zip([&key, &modified]) {
+            for (&name, value) in self.metadata.iter().zip(&metadata) {
                 if let Some(own) = properties.insert(name.to_owned(), value) {
                     properties.insert(
-                        own_name(name, &METADATA, |name| properties.contains_key(name)),
+                        own_name(name, self.metadata, |name| properties.contains_key(name)),
                         own,
                     );
                 }

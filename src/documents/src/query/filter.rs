@@ -4,13 +4,14 @@
 
 use peat_gateway_scim::syntax::{Expression, Operator};
 use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_state::record::ClockReading;
 use serde_json::Value;
 
 use super::compare::{self, compare};
-use super::{InvalidQuery, invalid};
+use super::{InvalidQuery, Version, invalid};
 
 /// The paths that describe a document instead of its content.
-const METADATA: [&str; 5] = ["@key", "@collection", "@id", "@modified", "@sender"];
+const METADATA: [&str; 6] = ["@key", "@collection", "@id", "@modified", "@device_time", "@sender"];
 /// The path of content that isn't an object.
 pub(super) const WHOLE_VALUE: &str = "value";
 
@@ -18,6 +19,8 @@ pub(super) const WHOLE_VALUE: &str = "value";
 pub(super) struct Candidate<'c> {
     pub key: &'c DocumentKey,
     pub modified: u64,
+    /// The device's time if it is plausible, or else `modified`.
+    pub device_time: u64,
     /// The sender's endpoint ID, and its node ID if it has one.
     pub sender: &'c [String],
     /// Null if the query doesn't read it.
@@ -44,7 +47,7 @@ fn prepare(filter: &mut Expression) -> Result<(), String> {
         Expression::Present(path) => check_path(path),
         Expression::Within(path, inner) => check_path(path).and_then(|()| prepare(inner)),
         Expression::Compare(path, operator @ (Operator::Equal | Operator::Ordered(..)), value)
-            if path == "@modified" && !value.is_null() =>
+            if matches!(path.as_str(), "@modified" | "@device_time") && !value.is_null() =>
         {
             // A small number, such as 0, is a time in ms too.
             match compare::time(value) {
@@ -53,9 +56,7 @@ fn prepare(filter: &mut Expression) -> Result<(), String> {
                 Some(nanos) => *value = i64::try_from(nanos / 1_000_000).unwrap_or(i64::MAX).into(),
                 None if value.is_number() => {}
                 None => {
-                    return Err(
-                        "compare @modified with a time such as \"2026-03-01 14:30\"".to_owned()
-                    );
+                    return Err(format!("compare {path} with a time such as \"2026-03-01 14:30\""));
                 }
             }
             Ok(())
@@ -97,7 +98,18 @@ pub(super) fn reads_content(filter: &Expression) -> bool {
     }
 }
 
-impl Candidate<'_> {
+impl<'c> Candidate<'c> {
+    pub(super) fn of_version(
+        key: &'c DocumentKey,
+        version: &Version,
+        sender: &'c [String],
+        content: &'c Value,
+    ) -> Self {
+        let modified = version.modified;
+        let plausible = version.clock_reading.and_then(ClockReading::plausible);
+        Self { key, modified, device_time: plausible.unwrap_or(modified), sender, content }
+    }
+
     pub(super) fn matches(&self, filter: &Expression) -> bool {
         match filter {
             Expression::Any(all) => all.iter().any(|one| self.matches(one)),
@@ -128,6 +140,7 @@ impl Candidate<'_> {
             "@collection" => test(&self.key.collection().into()),
             "@id" => test(&key.split_once(':').map_or(key, |(_, id)| id).into()),
             "@modified" => test(&self.modified.into()),
+            "@device_time" => test(&self.device_time.into()),
             "@sender" => self.sender.iter().rev().any(|name| test(&name.as_str().into())),
             WHOLE_VALUE if !self.content.is_object() => any_item(self.content, test),
             _ => any_at(self.content, path, test),

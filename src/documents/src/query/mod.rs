@@ -9,7 +9,7 @@
 //! one thread between all queries. A replay may outlast a step, so it offers to yield the thread after each change.
 
 mod cache;
-mod compare;
+pub(crate) mod compare;
 pub(crate) mod device_table;
 pub(crate) mod export;
 mod fields;
@@ -25,7 +25,7 @@ mod tests;
 pub(crate) mod turn;
 pub(crate) mod units;
 
-use peat_gateway_api_types::query::ContentQuery;
+use peat_gateway_api_types::query::{AsOfQuery, ContentQuery};
 use peat_gateway_scim::syntax::Expression;
 
 pub use cache::ContentCache;
@@ -36,6 +36,7 @@ use position::BoundingBox;
 pub use scan::{Extent, Scan};
 pub use source::Source;
 
+pub use crate::listing::{VersionCursor, VersionRange};
 pub use crate::observed::Version;
 pub use device_table::devices_csv;
 pub use export::versions_file;
@@ -74,7 +75,7 @@ pub struct Query {
     bounds: Option<BoundingBox>,
     fields: Fields,
     sort: Vec<SortField>,
-    at: Option<u64>,
+    as_of: AsOfQuery,
 }
 
 impl Query {
@@ -82,7 +83,7 @@ impl Query {
     ///
     /// # Errors
     /// The first invalid parameter.
-    pub fn parse(parameters: &ContentQuery, at: Option<u64>) -> Result<Self, InvalidQuery> {
+    pub fn parse(parameters: &ContentQuery, as_of: AsOfQuery) -> Result<Self, InvalidQuery> {
         fn given(text: &Option<String>) -> Option<&str> {
             text.as_deref().map(str::trim).filter(|text| !text.is_empty())
         }
@@ -115,7 +116,7 @@ impl Query {
             bounds: given(&parameters.bbox).map(BoundingBox::parse).transpose()?,
             fields: Fields::parse(parameters.fields.as_deref())?,
             sort,
-            at,
+            as_of,
         })
     }
 

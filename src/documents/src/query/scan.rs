@@ -14,7 +14,7 @@ use super::fields::COLUMNS_MAX;
 use super::filter::{Candidate, WHOLE_VALUE};
 use super::lints::PendingLints;
 use super::order::{self, Rank, SortValue};
-use super::{InvalidQuery, Query, Source, invalid, position};
+use super::{InvalidQuery, Query, Source, Version, invalid, position};
 
 /// The number of head records that are read at a time.
 const HEADS_PER_READ: usize = 256;
@@ -54,6 +54,8 @@ pub struct Scan {
     unknown: u64,
     is_forgotten: bool,
     pub(super) columns: BTreeSet<String>,
+    /// Whether the collection of any match has a time field.
+    pub(super) has_device_time: bool,
     lints: PendingLints,
     has_read_content: bool,
     /// Set when the last document has been examined.
@@ -114,6 +116,7 @@ impl Scan {
             unknown: 0,
             is_forgotten: false,
             columns: BTreeSet::new(),
+            has_device_time: false,
         })
     }
 
@@ -144,7 +147,7 @@ impl Scan {
     pub fn step(&mut self, source: &mut Source<'_>, deadline: Instant) -> Result<bool, ReadError> {
         let reader = source.reader;
         let formation = source.formation;
-        if let Some(at) = self.query.at {
+        if let Some(at) = self.query.as_of.at {
             self.is_forgotten =
                 at < query::document_totals(reader, formation.0, formation.1)?.forgotten_at;
         }
@@ -194,11 +197,11 @@ impl Scan {
         let mut content = Value::Null;
         let version = if query.reads_content()
             || self.lints.need_content()
-            || query.at.is_some()
+            || query.as_of.at.is_some()
             || head.deleted
             || self.extent == Extent::Columns
         {
-            let Some(version) = source.version((key, head), query.at)? else {
+            let Some(version) = source.version_as_of(key, head, query.as_of)? else {
                 self.unknown += 1;
                 return Ok(());
             };
@@ -215,11 +218,11 @@ impl Scan {
             }
             version
         } else {
-            Source::without_content(head)
+            Version::of_head(head)
         };
         let position = query.bounds.and_then(|_| position::find(&content, source.policies.of(key)));
         let sender = source.names_of(version.sender)?;
-        let candidate = Candidate { key, modified: version.modified, sender, content: &content };
+        let candidate = Candidate::of_version(key, &version, sender, &content);
         self.lints.see(&candidate, position.is_some());
         let is_match = query.filter.as_ref().is_none_or(|filter| candidate.matches(filter))
             && (query.words.is_empty() || candidate.contains(&query.words))
@@ -240,6 +243,7 @@ impl Scan {
             self.found_bytes -=
                 self.found.pop_last().map_or(0, |(value, key)| order::bytes(&value, &key));
         }
+        self.has_device_time = self.has_device_time || !source.policies.time_fields(key).is_empty();
         if self.extent == Extent::Columns {
             add_columns(&mut self.columns, None, &content);
         }
@@ -266,8 +270,8 @@ impl Scan {
             }
             let head = source.head(&key)?.unwrap_or_default();
             // A match on its metadata alone is listed even if its content can't be decoded.
-            let version = source.version((&key, &head), self.query.at)?;
-            let version = version.unwrap_or_else(|| Source::without_content(&head));
+            let version = source.version_as_of(&key, &head, self.query.as_of)?;
+            let version = version.unwrap_or_else(|| Version::of_head(&head));
             let row = source.describe(&key, &version, &self.query.fields)?;
             bytes += row.content.get().len();
             rows.push(row);

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_api_types::ObservedVersion;
+use peat_gateway_api_types::query::AsOfQuery;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::record::{CollectionPolicies, Document};
 use peat_gateway_state::{ReadError, Reader, keys, query};
@@ -16,8 +17,10 @@ use super::read_ahead::ReadAhead;
 use super::turn::{Turn, YieldPoint, replay_pace};
 use super::{Fields, position};
 use crate::Error;
+use crate::listing::{VersionCursor, VersionRange};
 use crate::observed::Version;
-use crate::past::Past;
+use crate::past::{Past, Then};
+use crate::timing::{self, Timing};
 
 /// One formation in one view of the state.
 pub struct Source<'s> {
@@ -76,20 +79,34 @@ impl<'s> Source<'s> {
         query::document(self.reader, self.formation.0, self.formation.1, key)
     }
 
-    /// Returns a document at a Unix time in ms, or at the present; `None` if that wasn't kept or can't be decoded.
+    /// Returns a document at a time, or at the present; `None` if that wasn't kept or can't be decoded.
+    pub(crate) fn version_as_of(
+        &mut self,
+        key: &DocumentKey,
+        head: &Document,
+        as_of: AsOfQuery,
+    ) -> Result<Option<Version>, ReadError> {
+        let Some(at) = as_of.at else { return self.version(key, head) };
+        let timing = Timing::new(as_of.clock.unwrap_or_default(), &self.policies, key, head);
+        let then = self.past.version_at(key, head, at, timing, &replay_pace(&self.turn));
+        match then {
+            Ok(Then::Current) => self.version(key, head),
+            Ok(Then::Superseded(version)) => Ok(Some(version)),
+            Err(Error::Read(error)) => Err(error),
+            // A history that can't be replayed doesn't fail a whole query.
+            Ok(Then::Unknown) | Err(_) => Ok(None),
+        }
+    }
+
+    /// Returns a document's current version; `None` if it can't be decoded.
     pub fn version(
         &mut self,
-        document: (&DocumentKey, &Document),
-        at: Option<u64>,
+        key: &DocumentKey,
+        head: &Document,
     ) -> Result<Option<Version>, ReadError> {
-        let (key, head) = document;
-        if let Some(at) = at.filter(|at| !self.past.is_current(head, *at)) {
-            let version = self.past.version_at(key, head, at, &replay_pace(&self.turn));
-            return unless_unreadable(version).map(Option::flatten);
-        }
         let (org, app) = self.formation;
         let cache = self.turn.get_mut().cache().of(org, app);
-        let mut version = Self::without_content(head);
+        let mut version = Version::of_head(head);
         if head.deleted {
             cache.forget(key);
             return Ok(Some(version));
@@ -99,23 +116,21 @@ impl<'s> Source<'s> {
         Ok(version.json.is_some().then_some(version))
     }
 
-    pub(super) fn without_content(head: &Document) -> Version {
-        let Document { last_modified: modified, document_sequence, holder: sender, .. } = *head;
-        Version { modified, document_sequence, sender, json: None }
-    }
-
-    /// Visits the superseded versions of a document that were observed by `until`, newest first, while `visit` returns `true`.
-    /// `before` is the position of the last version that the caller has seen, which `visit` also receives.
-    pub fn scan_past(
-        &self,
+    /// Returns a page of a document's versions, latest first, and the cursor of the next.
+    pub fn versions(
+        &mut self,
         key: &DocumentKey,
-        before: Option<(u64, u64)>,
-        until: u64,
-        mut visit: impl FnMut((u64, u64), Version) -> bool,
-    ) -> Result<(), ReadError> {
-        let Some(head) = self.head(key)? else { return Ok(()) };
-        let pace = replay_pace(&self.turn);
-        unless_unreadable(self.past.scan(key, &head, before, until, &pace, &mut visit)).map(drop)
+        head: &Document,
+        range: VersionRange,
+    ) -> Result<(Vec<Version>, Option<VersionCursor>), ReadError> {
+        let timing = Timing::new(range.clock, &self.policies, key, head);
+        let (mut versions, cursor) =
+            self.past.list(key, head, range, timing, &replay_pace(&self.turn))?;
+        let is_current = |one: &Version| one.document_sequence == head.document_sequence;
+        if let Some(at) = versions.iter().position(is_current) {
+            versions.splice(at..=at, self.version(key, head)?);
+        }
+        Ok((versions, cursor))
     }
 
     /// Describes a version as the API returns it.
@@ -130,12 +145,13 @@ impl<'s> Source<'s> {
         let mut row = ObservedVersion::default();
         row.doc_id = key.to_string();
         row.last_modified = version.modified;
+        row.device_time = timing::device_time(&self.policies, key, version);
         let content = version.json.as_deref().and_then(|json| serde_json::from_str(json).ok());
         row.position = content.and_then(|content| position::find(&content, self.policies.of(key)));
         let sender = self.names_of(version.sender)?;
         row.received_from = sender.last().cloned();
         let Some(json) = &version.json else { return Ok(row) };
-        let document = Candidate { key, modified: version.modified, sender, content: &Value::Null };
+        let document = Candidate::of_version(key, version, sender, &Value::Null);
         let content = serde_json::from_str::<&RawValue>(json)
             .map(|content| fields.project(content, &document));
         row.content = content.and_then(RawValue::from_string).unwrap_or_default();
@@ -151,13 +167,5 @@ impl<'s> Source<'s> {
             self.names.insert(device, vec![device.to_string(), name]);
         }
         Ok(self.names.get(&device).map_or(&[], Vec::as_slice))
-    }
-}
-
-/// Returns `None` for a history that can't be replayed, so that one document doesn't fail a whole query.
-fn unless_unreadable<T>(result: Result<T, Error>) -> Result<Option<T>, ReadError> {
-    match result {
-        Err(Error::Read(error)) => Err(error),
-        other => Ok(other.ok()),
     }
 }

@@ -6,13 +6,14 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use peat_gateway_api_types::{DevicePresenceView, DeviceUnit, GeoPosition};
+use peat_gateway_api_types::{DevicePresenceView, DeviceTimeView, DeviceUnit, GeoPosition};
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::record::Document;
 use peat_gateway_state::{ReadError, query};
 use serde_json::Value;
 
 use super::{Source, position};
+use crate::timing;
 
 /// The number of head records that are read at a time.
 const HEADS_PER_READ: usize = 256;
@@ -49,6 +50,7 @@ struct Found {
 struct Report {
     key: String,
     modified: u64,
+    device_time: Option<DeviceTimeView>,
     position: Option<GeoPosition>,
     callsign: Option<String>,
     values: BTreeMap<String, Value>,
@@ -111,8 +113,8 @@ impl UnitScan {
         let by_id = id.and_then(|id| self.indexes.get(id));
         let index = by_id.or_else(|| self.indexes.get(segment?));
         let Some(found) = index.and_then(|index| self.found.get_mut(*index)) else { return Ok(()) };
-        let json = source.version((key, head), None)?.and_then(|version| version.json);
-        let Some(Ok(content)) = json.as_deref().map(serde_json::from_str::<Value>) else {
+        let Some(version) = source.version(key, head)? else { return Ok(()) };
+        let Some(Ok(content)) = version.json.as_deref().map(serde_json::from_str::<Value>) else {
             return Ok(());
         };
         let position = position::find(&content, source.policies.of(key));
@@ -127,6 +129,7 @@ impl UnitScan {
             *slot = Some(Report {
                 key: key.to_string(),
                 modified: head.last_modified,
+                device_time: timing::device_time(&source.policies, key, &version),
                 position,
                 callsign: callsign(&content),
                 values: values(&content),
@@ -153,6 +156,7 @@ impl Found {
         unit.position = main.position;
         unit.doc_id = main.key;
         unit.last_modified = main.modified;
+        unit.device_time = main.device_time;
         unit.values = main.values;
         unit.documents = self.keys;
         if let Some(heartbeat) = other {

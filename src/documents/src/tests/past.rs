@@ -1,11 +1,12 @@
 //! A version from the stored history is the one that the gateway had at that time, in every layout.
 
+use peat_gateway_api_types::query::AsOfQuery;
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{Arrival, PastVersion};
 
 use super::*;
 use crate::query::turn::{Turn, YieldPoint};
-use crate::query::{ContentCache, Source};
+use crate::query::{ContentCache, Source, VersionRange};
 
 /// Stores a history in which each change sets `step` to its number, and arrives in the event `sequence(number)`. An event
 /// arrives at ten times its sequence.
@@ -15,7 +16,8 @@ fn observed(layout: Layout, sequence: impl Fn(u64) -> u64) -> MemoryRows {
     let mut rows = store(&changes, layout);
     let row = keys::document(&org, &app, &key);
     for (number, change) in (1..).zip(&changes) {
-        let arrival = Arrival { at: 10 * sequence(number), sender: PublicKey([1; 32]) };
+        let arrival =
+            Arrival { at: 10 * sequence(number), sender: PublicKey([1; 32]), clock_reading: None };
         let value = [&sequence(number).to_be_bytes()[..], &codec::encode(&arrival)].concat();
         rows.insert(
             (Space::ChangeIndex, keys::change_index(&row, &Hash32(change.hash().0))),
@@ -32,7 +34,7 @@ fn observed(layout: Layout, sequence: impl Fn(u64) -> u64) -> MemoryRows {
 
 /// Returns the step at a time: 0 before the first, and `None` if it is unknown.
 fn step_at(loaded: &LoadedDocument<'_>, at: u64) -> Option<u64> {
-    match loaded.view_at(at).unwrap() {
+    match loaded.view_at(at, Clock::Gateway).unwrap() {
         AsOf::Known(view) => json!(view)["content"]["step"].as_u64(),
         AsOf::Absent => Some(0),
         AsOf::NotKept => None,
@@ -43,23 +45,26 @@ fn step_at(loaded: &LoadedDocument<'_>, at: u64) -> Option<u64> {
 fn steps(rows: &MemoryRows, until: u64, limit: usize) -> Vec<u64> {
     let ((org, app), key) = names();
     let mut cache = ContentCache::default();
-    let source = Source::new(rows, (&org, &app), &mut cache).unwrap();
+    let mut source = Source::new(rows, (&org, &app), &mut cache).unwrap();
+    let head = source.head(&key).unwrap().unwrap();
+    let mut range = range(until, limit);
     let mut all = Vec::new();
-    let mut before = None;
     loop {
-        let full = all.len() + limit;
-        let cursor = before;
-        let list = |position, version: query::Version| {
-            let content: Value = serde_json::from_str(&version.json.unwrap()).unwrap();
+        let (versions, cursor) = source.versions(&key, &head, range).unwrap();
+        for version in versions.iter().filter(|one| one.document_sequence < CHANGES as u64) {
+            let content: Value = serde_json::from_str(version.json.as_ref().unwrap()).unwrap();
             all.extend(content["step"].as_u64());
-            before = Some(position);
-            all.len() < full
-        };
-        source.scan_past(&key, cursor, until, list).unwrap();
-        if all.len() < full {
+        }
+        range.cursor = cursor;
+        if cursor.is_none() {
             return all;
         }
     }
+}
+
+fn range(until: u64, limit: usize) -> VersionRange {
+    let clock = Clock::Device;
+    VersionRange { from: 0, until, clock, cursor: None, limit, bytes_max: usize::MAX }
 }
 
 #[test]
@@ -126,14 +131,13 @@ fn a_replay_offers_to_yield_at_every_change_of_each_pass_and_can_be_canceled() {
         let read = |is_listing: bool, offers_max| {
             let mut turn = CountedTurn { cache: ContentCache::default(), offers: 0, offers_max };
             let mut source = Source::in_turns(&rows, (&org, &app), &mut turn).unwrap();
-            let mut found = None;
-            if is_listing {
-                let first = |_, version| found.replace(version).is_some();
-                source.scan_past(&key, None, u64::MAX, first).unwrap();
+            let head = source.head(&key).unwrap().unwrap();
+            let at = head.last_modified - 1;
+            let found = if is_listing {
+                source.versions(&key, &head, range(at, 1)).unwrap().0.pop()
             } else {
-                let head = source.head(&key).unwrap().unwrap();
-                found = source.version((&key, &head), Some(head.last_modified - 1)).unwrap();
-            }
+                source.version_as_of(&key, &head, AsOfQuery::new(Some(at), None)).unwrap()
+            };
             drop(source);
             (found.map(|version| version.document_sequence), turn.offers)
         };

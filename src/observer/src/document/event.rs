@@ -14,6 +14,8 @@ use peat_gateway_state::record::{Divergence, Images, Wrapping};
 
 /// An event's overhead in a command, besides its bytes and patches: hashes, actor and framing.
 const EVENT_BYTES_FIXED: usize = 192;
+/// The size of a reported time in a command, besides its field's name.
+const TIME_BYTES_FIXED: usize = 16;
 
 /// How a document stores its content.
 #[derive(Clone, Copy, Eq, PartialEq)]
@@ -73,6 +75,7 @@ pub(crate) fn of_change(
             bytes: change.raw_bytes().to_vec(),
         },
         too_deep: None,
+        reported_time: None,
     }
 }
 
@@ -116,6 +119,7 @@ fn of_state(document: &State, hash: Hash32, body: EventBody) -> NewEvent {
         wrapping: wrapping_of(document),
         images: None,
         too_deep: None,
+        reported_time: None,
     }
 }
 
@@ -140,6 +144,7 @@ pub(crate) fn of_versions(
         wrapping: wrapping_of(document),
         images: None,
         too_deep: None,
+        reported_time: None,
     }
 }
 
@@ -197,5 +202,6 @@ pub(crate) fn encoded_bytes(event: &NewEvent) -> usize {
         Some(Wrapping::Wrapped) | None => 0,
     };
     let images = event.images.as_ref().map_or(0, Images::bytes);
-    EVENT_BYTES_FIXED + event.actor.len() + event.patches.len() + unwrapped + images + body
+    let time = event.reported_time.as_ref().map_or(0, |time| time.field.len() + TIME_BYTES_FIXED);
+    EVENT_BYTES_FIXED + event.actor.len() + event.patches.len() + unwrapped + images + time + body
 }

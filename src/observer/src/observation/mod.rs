@@ -340,6 +340,7 @@ impl<J: Journal> Observation<J> {
     ) -> Result<(), ReadError> {
         let Some(mut replica) = self.replica(document)? else { return Ok(()) };
         self.identify_holders(&mut replica);
+        replica.time_fields = self.reviews.time_fields(document);
         // `apply` keeps the versions that a policy asks for from the events' `before` images.
         let keeps_versions =
             self.reviews.policy(document).is_some_and(|policy| policy.keep_versions_ms.is_some());

@@ -65,6 +65,7 @@ impl Fixture {
                 wrapping: None,
                 too_deep: None,
                 images: None,
+                reported_time: None,
             })
         };
         let events = events.into_iter().map(event).collect();

@@ -60,6 +60,7 @@ pub(super) fn entry(index: u64) -> Entry {
                 wrapping: None,
                 images: None,
                 too_deep: None,
+                reported_time: None,
             };
             let batch = DocumentBatch {
                 app_id,

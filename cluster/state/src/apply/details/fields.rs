@@ -150,6 +150,7 @@ fn sink(sink: Sink, sealed: Option<SealedSecret>) -> Fields {
         ("order", order.to_owned()),
         ("attempts_max", list(sink.attempts_max)),
         ("unwrap_value", list(sink.unwrap_value)),
+        ("device_time", list(sink.device_time)),
         ("payload", list(sink.payload.map(Payload::word))),
         ("redact.drop", list(sink.redaction.iter().flat_map(|redaction| &redaction.drop))),
         ("redact.hash", list(sink.redaction.iter().flat_map(|redaction| &redaction.hash))),

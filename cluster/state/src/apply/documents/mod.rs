@@ -9,7 +9,9 @@ use super::work::{ApplyContext, Decided, reject};
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::query::recovery::erased_document;
 use crate::query::restore::restore_state;
-use crate::record::{ALTERNATIVES_MAX, Arrival, Deletion, Divergence, Document, StoredChange};
+use crate::record::{
+    ALTERNATIVES_MAX, Arrival, Deletion, DeviceTime, Divergence, Document, StoredChange, TimeOrder,
+};
 use crate::rejection::Message;
 use crate::space::{Reader, Space};
 use crate::version_gates::{DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM, POLICIES_FROM, REVIVED_FROM};
@@ -83,6 +85,17 @@ impl<'d> OpenDocument<'d> {
     /// Sets the arrival for all changes added after this call.
     pub(super) fn record_arrival(&mut self, arrival: Arrival) {
         self.arrival = codec::encode(&arrival);
+    }
+
+    /// Sets the device's time of the newest event. The previous event arrived at `previous_at`, in Unix ms.
+    pub(super) fn record_device_time(&mut self, time: Option<DeviceTime>, previous_at: u64) {
+        let plausible = time.as_ref().and_then(|time| time.reading.plausible());
+        // Until now, every version's time has been that of its arrival.
+        let first = plausible.map(|_| TimeOrder { latest: previous_at, disorder_ms: 0 });
+        let order = self.record.time_order.or(first);
+        self.record.time_order =
+            order.map(|order| order.with(plausible.unwrap_or(self.record.last_modified)));
+        self.record.device_time = time;
     }
 
     /// Returns the value in the change index for a change of the newest event.

@@ -21,6 +21,7 @@ pub(in crate::apply) fn current(record: &Document) -> PastVersion {
         from: record.last_modified,
         document_sequence: record.document_sequence,
         sender: record.holder,
+        clock_reading: record.clock_reading(),
         ..PastVersion::default()
     }
 }
@@ -45,6 +46,8 @@ pub(in crate::apply) fn keep(
         version.is_wrapped = images.is_before_wrapped;
     }
     version.until = work.entry.now;
+    version.until_device_time =
+        event.device_time.as_ref().and_then(|time| time.reading.plausible());
     let key = keys::past_version((org, app), document, version.until, version.document_sequence);
     Ok(work.rows.put_record(Space::DocumentCheckpoint, key, &version)?)
 }

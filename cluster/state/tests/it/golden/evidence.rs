@@ -20,7 +20,7 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add("full", &detail);
     samples.add("full", &entry(None));
     samples.add("details", &entry(Some(vec![detail])));
-    samples.add("full", &Arrival { at: 1_700_000_000_000, sender: key(1) });
+    samples.add("full", &Arrival { at: 1_700_000_000_000, sender: key(1), clock_reading: None });
     samples.add(
         "sender",
         &DocumentBatch { sender: Some(key(1)), ..make::batch("alpha", "notes:1", Vec::new()) },

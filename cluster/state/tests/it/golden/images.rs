@@ -20,7 +20,10 @@ pub(super) fn add(samples: &mut Samples) {
     let images = Some(images);
     samples.add("images", &NewEvent { images: images.clone(), ..change() });
     let change_hash = make::hash("h");
-    samples.add("images", &RunEvent { change_hash, patches: vec![], wrapping: None, images });
+    samples.add(
+        "images",
+        &RunEvent { change_hash, patches: vec![], wrapping: None, images, device_time: None },
+    );
     samples.add_variants(&[SinkUpdate::LacksImages(300)]);
 
     samples.add_variants(&[Payload::Patches, Payload::State]);

@@ -82,6 +82,7 @@ fn sink() -> Sink {
         name: None,
         credentials_set_at: None,
         unwrap_value: None,
+        device_time: None,
         payload: None,
         redaction: None,
     }
@@ -399,8 +400,13 @@ fn records(samples: &mut Samples) {
     samples.add("one", &ChangeRow::of(vec![change("c1")]).expect("a change"));
     samples.add("three", &ChangeRow::of(["c1", "c2", "c3"].map(change).into()).expect("changes"));
     samples.add_variants(&[RowForm::Shared]);
-    let event =
-        RunEvent { change_hash: hash("c1"), patches: b"[]".to_vec(), wrapping: None, images: None };
+    let event = RunEvent {
+        change_hash: hash("c1"),
+        patches: b"[]".to_vec(),
+        wrapping: None,
+        images: None,
+        device_time: None,
+    };
     samples.add("full", &event);
     let run = EventRun {
         app_id: app("alpha"),

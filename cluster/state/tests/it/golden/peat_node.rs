@@ -11,7 +11,13 @@ pub(super) fn add(samples: &mut Samples) {
     let wrapping = Some(Wrapping::Wrapped);
     samples.add(
         "wrapped",
-        &RunEvent { change_hash: make::hash("h"), patches: vec![], wrapping, images: None },
+        &RunEvent {
+            change_hash: make::hash("h"),
+            patches: vec![],
+            wrapping,
+            images: None,
+            device_time: None,
+        },
     );
     samples.add("deep", &Document { too_deep: Some(true), ..Document::default() });
     samples.add("uncertified", &Peer { uncertified: Some(true), ..make::peer(1, 5) });

@@ -149,6 +149,7 @@ pub(crate) fn new_sink(org_id: &str, id: &str) -> CreateSink {
         attempts_max: None,
         name: None,
         unwrap_value: None,
+        device_time: None,
         payload: None,
         redaction: None,
     }
@@ -171,6 +172,7 @@ pub(crate) fn sink_change(org_id: &str, id: &str) -> UpdateSink {
         attempts_max: None,
         name: None,
         unwrap_value: None,
+        device_time: None,
         payload: None,
         redaction: None,
     }
@@ -213,6 +215,7 @@ pub(crate) fn change(name: &str, deps: &[&str]) -> NewEvent {
         wrapping: None,
         images: None,
         too_deep: None,
+        reported_time: None,
     }
 }
 
@@ -230,6 +233,7 @@ pub(crate) fn snapshot(head: &str, saved: &[u8]) -> NewEvent {
         wrapping: None,
         images: None,
         too_deep: None,
+        reported_time: None,
     }
 }
 
@@ -248,6 +252,7 @@ pub(crate) fn extension(head: &str, deps: &[&str]) -> NewEvent {
         wrapping: None,
         images: None,
         too_deep: None,
+        reported_time: None,
     }
 }
 
@@ -260,6 +265,7 @@ pub(crate) fn tombstone(payload: &str) -> NewEvent {
         wrapping: None,
         images: None,
         too_deep: None,
+        reported_time: None,
     }
 }
 

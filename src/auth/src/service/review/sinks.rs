@@ -54,6 +54,7 @@ pub(super) fn creation(state: &dyn Reader, create: &CreateSink) -> Result<Option
         order: _,
         attempts_max: _,
         unwrap_value: _,
+        device_time: _,
         payload: _,
     } = create;
     let redaction = &redaction.clone().unwrap_or_default();
@@ -146,6 +147,7 @@ fn settings_of(update: &UpdateSink) -> String {
         attempts_max,
         name,
         unwrap_value,
+        device_time,
         payload,
         redaction,
     } = update;
@@ -156,6 +158,7 @@ fn settings_of(update: &UpdateSink) -> String {
         redaction.as_ref().map(|new| ("redact", redacted_fields(new))),
         payload.map(|new| ("payload", json!(new.word()))),
         unwrap_value.map(|new| ("unwrap_value", json!(new))),
+        device_time.map(|new| ("device_time", json!(new))),
         order.map(|new| ("order", json!(format!("{new:?}").to_lowercase()))),
         attempts_max.map(|new| ("attempts_max", json!(new))),
         enabled.map(|new| ("enabled", json!(new))),

@@ -40,6 +40,7 @@ fn sink(id: &str, folder: &str, file_options: &Value) -> Sink {
         name: None,
         credentials_set_at: None,
         unwrap_value: None,
+        device_time: None,
         payload: None,
         redaction: None,
     }

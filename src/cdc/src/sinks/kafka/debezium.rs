@@ -1,7 +1,7 @@
 //! Debezium's change events, in the form that Kafka Connect's `JsonConverter` reads with `schemas.enable=true` or,
 //! without the schemas, `false`.
 //!
-//! Every record has the same schema, because documents have none: a row holds its document as JSON text. The bytes
+//! Every row has the same schema, because documents have none: a row holds its document as JSON text. The bytes
 //! depend only on the event, so a redelivery is identical. `schemas/debezium-event.json` describes them.
 
 use std::sync::LazyLock;
@@ -21,7 +21,17 @@ static KEY_SCHEMA: LazyLock<Box<RawValue>> = LazyLock::new(|| {
     }))
 });
 
-static VALUE_SCHEMA: LazyLock<Box<RawValue>> = LazyLock::new(|| {
+static VALUE_SCHEMA: LazyLock<Box<RawValue>> = LazyLock::new(|| value_schema(Vec::new()));
+
+/// The schema of an event with the device's time. The others keep the bytes that earlier releases sent.
+static TIMED_VALUE_SCHEMA: LazyLock<Box<RawValue>> = LazyLock::new(|| {
+    value_schema(vec![
+        optional("device_time_ms", "int64"),
+        optional("device_time_fallback", "string"),
+    ])
+});
+
+fn value_schema(further_source_fields: Vec<Value>) -> Box<RawValue> {
     let row = |field: &str| {
         json!({
             "field": field, "type": "struct", "name": "peat.documents.Value", "optional": true,
@@ -31,22 +41,33 @@ static VALUE_SCHEMA: LazyLock<Box<RawValue>> = LazyLock::new(|| {
             ],
         })
     };
+    let mut fields = vec![
+        required("connector", "string"),
+        required("name", "string"),
+        required("ts_ms", "int64"),
+        required("snapshot", "string"),
+        required("db", "string"),
+        optional("table", "string"),
+        required("event_id", "string"),
+        required("kind", "string"),
+        required("sequence", "int64"),
+        required("document_sequence", "int64"),
+        required("change_hash", "string"),
+        required("actor_id", "string"),
+        optional("received_from", "string"),
+        optional("diverged", "boolean"),
+        json_text("versions"),
+    ];
+    fields.extend(further_source_fields);
     let source = json!({
-        "field": "source", "type": "struct", "name": "peat.documents.Source", "optional": false,
-        "fields": [
-            required("connector", "string"), required("name", "string"), required("ts_ms", "int64"),
-            required("snapshot", "string"), required("db", "string"), optional("table", "string"),
-            required("event_id", "string"), required("kind", "string"), required("sequence", "int64"),
-            required("document_sequence", "int64"), required("change_hash", "string"), required("actor_id", "string"),
-            optional("received_from", "string"), optional("diverged", "boolean"), json_text("versions"),
-        ],
+        "field": "source", "type": "struct", "name": "peat.documents.Source", "optional": false, "fields": fields,
     });
     // Debezium's transforms recognize a change event by the suffix of this name.
     raw(&json!({
         "type": "struct", "name": "peat.documents.Envelope", "version": 1, "optional": false,
         "fields": [row("before"), row("after"), source, required("op", "string"), optional("ts_ms", "int64")],
     }))
-});
+}
 
 fn required(field: &str, kind: &str) -> Value {
     json!({ "field": field, "type": kind, "optional": false })
@@ -87,6 +108,8 @@ struct Event<'a> {
     diverged: Option<bool>,
     #[serde(borrow)]
     versions: Option<&'a RawValue>,
+    device_time_ms: Option<u64>,
+    device_time_fallback: Option<&'a str>,
 }
 
 /// Deserializes from the event's name for an operation, and serializes to Debezium's.
@@ -142,6 +165,10 @@ struct Source<'a> {
     received_from: Option<&'a str>,
     diverged: Option<bool>,
     versions: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    device_time_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    device_time_fallback: Option<&'a str>,
 }
 
 /// The key and value of an event's record.
@@ -183,6 +210,8 @@ pub(super) fn encode(body: &[u8], has_schema: bool) -> serde_json::Result<Encode
             received_from: event.received_from.as_deref(),
             diverged: event.diverged,
             versions: event.versions.map(RawValue::get),
+            device_time_ms: event.device_time_ms,
+            device_time_fallback: event.device_time_fallback,
         },
         op: event.op,
         ts_ms: event.observed_at,
@@ -195,7 +224,8 @@ pub(super) fn encode(body: &[u8], has_schema: bool) -> serde_json::Result<Encode
         });
     }
     let key = serde_json::to_string(&WithSchema { schema: &KEY_SCHEMA, payload: &ids })?;
-    let value = serde_json::to_vec(&WithSchema { schema: &VALUE_SCHEMA, payload: envelope })?;
+    let schema = if event.device_time_ms.is_some() { &TIMED_VALUE_SCHEMA } else { &VALUE_SCHEMA };
+    let value = serde_json::to_vec(&WithSchema { schema, payload: envelope })?;
     Ok(Encoded { key, value: value.into(), is_deletion })
 }
 

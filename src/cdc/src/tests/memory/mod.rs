@@ -70,6 +70,7 @@ impl MemoryJournal {
             name: None,
             credentials_set_at: None,
             unwrap_value: None,
+            device_time: None,
             payload: None,
             redaction: None,
         };
@@ -106,6 +107,7 @@ impl MemoryJournal {
                 provenance: None,
                 wrapping: None,
                 images: state.images.clone(),
+                device_time: None,
             };
             state.events.push(JournaledEvent { sequence, event });
         }

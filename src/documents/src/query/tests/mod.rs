@@ -90,7 +90,7 @@ impl Formation {
         steps: usize,
         cursor: Option<&str>,
     ) -> QueryResult {
-        let query = Query::parse(&parameters(text), None).expect("a valid query");
+        let query = Query::parse(&parameters(text), AsOfQuery::default()).expect("a valid query");
         let (org, app) = Self::ids();
         let mut scan = Scan::new(query, Extent::Page, limit, cursor).expect("a valid cursor");
         let mut source =
@@ -125,7 +125,7 @@ impl Formation {
     }
 
     fn export(&mut self, text: &str, format: Format) -> Result<String, InvalidQuery> {
-        let mut scan = format.scan(Query::parse(&parameters(text), None)?)?;
+        let mut scan = format.scan(Query::parse(&parameters(text), AsOfQuery::default())?)?;
         let (org, app) = Self::ids();
         let mut source =
             Source::new(&self.rows, (&org, &app), &mut self.cache).expect("valid rows");
@@ -187,7 +187,7 @@ fn invalid_parameters_are_named() {
         ("bbox=NaN,0,1,1", "west,south"),
         ("sort=-", "name of a field"),
     ] {
-        let error = Query::parse(&parameters(text), None).unwrap_err();
+        let error = Query::parse(&parameters(text), AsOfQuery::default()).unwrap_err();
         assert!(
             text.starts_with(error.parameter) && error.problem.contains(expected),
             "{text}: {error}"
@@ -319,7 +319,7 @@ fn random_filters_are_rejected_or_evaluated_without_a_panic() {
             .flat_map(|_| [tokens[below(tokens.len())], [" ", " ", ""][below(3)]])
             .collect();
         let text = format!("filter={filter}");
-        if Query::parse(&parameters(&text), None).is_ok() {
+        if Query::parse(&parameters(&text), AsOfQuery::default()).is_ok() {
             accepted += 1;
             assert!(formation.page(&text, 1, 9, None).complete, "{filter}");
         }

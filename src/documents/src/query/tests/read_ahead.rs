@@ -80,7 +80,7 @@ fn query_with_an_empty_cache_seeks_far_less_often_than_once_per_document() {
     let view = Counted(&formation.rows, Cell::new(0));
     let (org, app) = Formation::ids();
     let mut source = Source::new(&view, (&org, &app), &mut formation.cache).unwrap();
-    let query = Query::parse(&parameters("filter=n ge 500&sort=-n"), None).unwrap();
+    let query = Query::parse(&parameters("filter=n ge 500&sort=-n"), AsOfQuery::default()).unwrap();
     let mut scan = Scan::new(query, Extent::Total, 1, None).unwrap();
     while !scan.step(&mut source, Instant::now() + Duration::from_secs(60)).unwrap() {}
     assert_eq!(scan.total(), 500);

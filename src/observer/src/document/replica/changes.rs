@@ -113,7 +113,7 @@ impl Replica {
         }
         let event =
             event::of_change(before, &self.state, change, patches?, |dep| self.is_indexed(dep));
-        check_event_size("change", event).map(Some)
+        check_event_size("change", self.with_time(event)).map(Some)
     }
 
     /// Materializes the document if it is due, or if Automerge couldn't hold it with `change`.

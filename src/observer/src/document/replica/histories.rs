@@ -205,7 +205,7 @@ impl Replica {
         added: &[Change],
     ) -> Result<NewEvent, ApplyError> {
         let event = event::of_extension(&self.state, hash, added, |dep| self.is_indexed(dep));
-        check_event_size("document", event)
+        check_event_size("document", self.with_time(event))
     }
 
     /// Returns the event of the whole document, whose changes are all in memory.
@@ -220,7 +220,8 @@ impl Replica {
         self.bytes = saved.len();
         // Not only the new hashes: retention may have removed others from the index.
         let hashes = self.held.hashes().iter().copied().collect();
-        check_event_size("document", event::of_snapshot(&self.state, hash, hashes, saved))
+        let event = event::of_snapshot(&self.state, hash, hashes, saved);
+        check_event_size("document", self.with_time(event))
     }
 }
 

@@ -5,12 +5,15 @@ mod changes;
 mod held;
 mod histories;
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 
 use automerge::sync::{BloomFilter, Have};
 use automerge::{Automerge, ChangeHash};
+use peat_gateway_control::documents::reported_time;
 use peat_gateway_control::documents::version_fields::Content;
 use peat_gateway_materialized::{Document, State, untrusted as chunks};
+use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{Deletion, DeletionReason, Divergence};
 
@@ -67,6 +70,8 @@ pub(crate) struct Replica {
     pub(crate) unverifiable: HashSet<Vec<Hash32>>,
     /// Adds images to the document's events.
     pub(crate) images: ImageRecorder,
+    /// The fields from which the document's next events get the device's time.
+    pub(crate) time_fields: Cow<'static, [String]>,
     /// The number of actors that have changed the document. Accurate unless the replica is partial.
     actors: usize,
     /// The ticket of this document's newest item in the pipeline.
@@ -92,6 +97,7 @@ impl Default for Replica {
             versions: Divergence::default(),
             unverifiable: HashSet::new(),
             images: ImageRecorder::default(),
+            time_fields: Cow::default(),
             actors: 0,
             newest_ticket: 0,
             bytes: 0,
@@ -227,6 +233,11 @@ impl Replica {
             (true, false) => self.images = ImageRecorder::of(&self.state),
             (false, _) => self.images = ImageRecorder::Off,
         }
+    }
+
+    /// Adds the device's time to the event that has produced the current state.
+    fn with_time(&self, event: NewEvent) -> NewEvent {
+        NewEvent { reported_time: reported_time(&self.state, &self.time_fields), ..event }
     }
 
     /// Returns a Bloom filter of the held changes that aren't ancestors of `since`, plus the hashes

@@ -1,5 +1,6 @@
 //! The policies and requests of one formation, and when each document has to be looked at because of them.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::LazyLock;
 
@@ -273,6 +274,10 @@ impl Reviews {
         self.policies
             .as_ref()
             .is_some_and(|all| now < all.changed_at.saturating_add(SOFT_SEARCH_MS))
+    }
+
+    pub(crate) fn time_fields(&self, document: &DocumentKey) -> Cow<'static, [String]> {
+        self.policies.as_ref().map(|all| all.time_fields(document)).unwrap_or_default()
     }
 
     pub(crate) fn version_fields(&self, document: &DocumentKey) -> &[String] {

@@ -45,6 +45,7 @@ pub(super) fn update() -> UpdateSink {
         attempts_max: None,
         name: None,
         unwrap_value: None,
+        device_time: None,
         payload: None,
         redaction: None,
     }
@@ -75,6 +76,7 @@ impl World {
             attempts_max: None,
             name: None,
             unwrap_value: None,
+            device_time: None,
             payload: Some(Payload::State),
             redaction: None,
         }));
