@@ -9,6 +9,7 @@ pub mod exact_json;
 pub mod identity;
 pub mod invisible_chars;
 pub mod join;
+pub mod labels;
 mod natural_order;
 pub mod query;
 mod ranges;

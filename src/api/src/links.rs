@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use axum::http::Uri;
-use peat_gateway_api_types::query::{ListQuery, PeersQuery};
+use peat_gateway_api_types::query::{ListQuery, PeersQuery, SelectorQuery};
 use peat_gateway_api_types::{LinkBudget, LinkSelection, LinkView, WaitingTransfer};
 use peat_gateway_state::command::LinkChange;
 use utoipa_axum::router::OpenApiRouter;
@@ -30,23 +30,24 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     get,
     path = "/orgs/{org_id}/formations/{app_id}/links",
     tag = "formations",
-    params(PeersQuery, ListQuery),
+    params(PeersQuery, ListQuery, SelectorQuery),
     responses((status = 200, body = [LinkView]))
 )]
 async fn list_links(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     uri: Uri,
-    request: ReadRequest<(PeersQuery, ListQuery)>,
+    request: ReadRequest<(PeersQuery, ListQuery, SelectorQuery)>,
 ) -> HandlerResult<Vec<LinkView>> {
-    let (page, list) = request.parameters;
+    let (page, list, SelectorQuery { selector }) = request.parameters;
+    let selector = selector.as_deref();
     let links = &api.service.links;
     let (cursor, limit) = peer_paging(page)?;
     if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
-        let all = links.list(&request.call, (&org, &app), None, ROWS_MAX).await?;
+        let all = links.list(&request.call, (&org, &app), selector, None, ROWS_MAX).await?;
         return selection.respond(&uri, all, |link| link).await;
     }
-    let reply = links.list(&request.call, (&org, &app), cursor, limit).await?;
+    let reply = links.list(&request.call, (&org, &app), selector, cursor, limit).await?;
     Ok(paged(&uri, reply, |link| link.endpoint_id.clone(), |link| link))
 }
 

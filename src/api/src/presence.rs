@@ -7,7 +7,6 @@ use peat_gateway_api_types::{DeviceView, PeerView};
 use peat_gateway_control::Error;
 use peat_gateway_control::devices::presence::{Device, DeviceFilter};
 use peat_gateway_control::requests::scope::PageCursor;
-use peat_gateway_state::record::PEERS_PER_FORMATION_MAX;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -51,7 +50,7 @@ async fn list_peers(
 
 /// Returns the cursor and the size of a page of peers.
 pub(super) fn peer_paging(page: PeersQuery) -> Result<(Option<String>, usize), Error> {
-    let limit = page.limit.map_or(Ok(PEERS_PER_FORMATION_MAX), |limit| page_limit(Some(limit)))?;
+    let limit = page.limit.map_or(Ok(ROWS_MAX), |limit| page_limit(Some(limit)))?;
     Ok((decode_cursor(page.cursor)?, limit))
 }
 

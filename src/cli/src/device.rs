@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
-use peat_gateway_api_types::query::{ListQuery, UnitsQuery};
+use peat_gateway_api_types::query::{ListQuery, SelectorQuery, UnitsQuery};
 use peat_gateway_api_types::{DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate};
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
 use serde_json::{Value, json};
 
 use super::amount::{format_duration, format_size, format_timestamp};
+use super::device_labels::{self, Labeling, label_text};
 use super::document_query::copy_to_stdout;
 use super::durations;
 use super::leading::FormationArgument;
@@ -35,8 +36,11 @@ enum Verb {
         #[command(flatten)]
         app: FormationArgument,
         /// Only devices in this state
-        #[arg(long, value_parser = ["connected", "disconnected", "silent", "retired", "never_seen"], ignore_case = true)]
+        #[arg(long, value_parser = ["connected", "disconnected", "silent", "retired", "never_seen", "not_enrolled"], ignore_case = true)]
         state: Option<String>,
+        /// Only devices whose labels match, such as 'team = "north" and type = "truck"'
+        #[arg(long, value_name = "CONDITION")]
+        selector: Option<String>,
         /// Show each link's traffic, quality and outstanding documents instead
         #[arg(long, conflicts_with = "state")]
         links: bool,
@@ -49,6 +53,16 @@ enum Verb {
     },
     /// Show a device's state, its keys, its link, and a week of contacts
     Get(Target),
+    /// Set or remove a device's labels
+    Label {
+        #[command(flatten)]
+        target: FormationArgument<Labeling>,
+        /// List the device if the formation doesn't have it yet
+        #[arg(long)]
+        add: bool,
+    },
+    /// Remove a device from the inventory, with its labels and its unused tokens. Its certificate stays valid
+    Remove(Target),
     /// Show or set how often a formation's devices, or one of them, are expected to make contact
     Expect {
         #[command(flatten)]
@@ -61,7 +75,7 @@ enum Verb {
         remove: bool,
         /// Count an update of the document `COLLECTION:<node ID>` as contact, whoever relays it, and expect it even of a
         /// connected device; '' turns that off
-        #[arg(long, value_name = "COLLECTION", conflicts_with = "device")]
+        #[arg(long, value_name = "COLLECTION", conflicts_with_all = ["device", "selector"])]
         heartbeat_collection: Option<String>,
     },
     /// Keep planned silence from being a problem
@@ -114,6 +128,17 @@ struct Selection {
     /// Only this device, by node ID or endpoint ID
     #[arg(long)]
     device: Option<String>,
+    /// Only devices whose labels match, now or later, such as 'team = "north"'
+    #[arg(long, value_name = "CONDITION", conflicts_with = "device")]
+    selector: Option<String>,
+}
+
+impl Selection {
+    /// Returns the formation and the device, and adds the selector to an update that changes something.
+    fn apply(self, update: &mut PresenceUpdate) -> (String, Option<String>) {
+        update.selector = self.selector.filter(|_| *update != PresenceUpdate::default());
+        (self.app.id(), self.device)
+    }
 }
 
 const COLUMNS: &[Column] = &[
@@ -128,6 +153,14 @@ const COLUMNS: &[Column] = &[
     ("CERTIFICATE", "/certificate"),
     ("KEYS", "/keys"),
     ("VIA", "/via"),
+];
+/// Follows the others if any device has a label.
+const LABELS_COLUMN: Column = ("LABELS", "/labels");
+const SELECTOR_COLUMNS: &[Column] = &[
+    ("SELECTOR", "/selector"),
+    ("DEVICES", "/devices"),
+    ("EXPECTED EVERY", "/interval"),
+    ("MUTED UNTIL", "/muted"),
 ];
 const KEY_COLUMNS: &[Column] = &[
     ("KEY", "/key"),
@@ -154,27 +187,47 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
     let org = &*context.org(arguments.org).await?;
     let mut update = PresenceUpdate::default();
-    let of_selection = |selection: Selection| (selection.app.id(), selection.device);
     let of_target = |target: Target| (target.id(), Some(target.operands.device));
     let (app, device) = match arguments.verb {
-        Verb::List { app, links: true, .. } => return links::list(&context, org, &app.id()).await,
-        Verb::List { app, state, format: Some(_), units, .. } => {
-            return export(&context, org, &app.id(), state, units).await;
+        Verb::List { app, state, selector, links, format, units } => {
+            let app = &app.id();
+            let selector = &SelectorQuery { selector };
+            return match format {
+                _ if links => links::list(&context, org, app, selector).await,
+                Some(_) => export(&context, org, app, state, selector, units).await,
+                None => list(&context, org, app, state, selector).await,
+            };
         }
-        Verb::List { app, state, .. } => return list(&context, org, &app.id(), state).await,
         Verb::Get(target) => of_target(target),
+        Verb::Label { target, add } => {
+            if add {
+                target.operands.add(&context.client, org, &target.id()).await?;
+            } else {
+                update = target.operands.update();
+            }
+            (target.id(), Some(target.operands.device))
+        }
+        Verb::Remove(target) => {
+            return Ok(device_labels::remove(
+                &context.client,
+                org,
+                &target.id(),
+                &target.operands.device,
+            )
+            .await?);
+        }
         Verb::Expect { selection, every, remove, heartbeat_collection } => {
             update.interval_ms = if remove { Some(0) } else { every };
             update.heartbeat_collection = heartbeat_collection;
-            of_selection(selection)
+            selection.apply(&mut update)
         }
         Verb::Mute { selection, duration } => {
             update.mute_ms = Some(duration);
-            of_selection(selection)
+            selection.apply(&mut update)
         }
         Verb::Unmute(selection) => {
             update.mute_ms = Some(0);
-            of_selection(selection)
+            selection.apply(&mut update)
         }
         Verb::Retire(target) => {
             update.retired = Some(true);
@@ -220,8 +273,9 @@ async fn list(
     org: &str,
     app: &str,
     state: Option<String>,
+    selector: &SelectorQuery,
 ) -> Result<(), Failure> {
-    let response = context.client.list(requests::list_devices(org, app)).await?;
+    let response = context.client.list(requests::list_devices(org, app).query(selector)).await?;
     let all: Vec<DevicePresenceView> = response.decode()?;
     let listed = all.iter().filter(|device| {
         state.as_ref().is_none_or(|state| state.eq_ignore_ascii_case(&device.state))
@@ -238,7 +292,9 @@ async fn list(
         .collect();
     let rows: Vec<Value> =
         listed.map(|device| row(device, via.get(&*device.endpoint_id).copied())).collect();
-    context.print_rows_in_full(COLUMNS, &context.by_name(COLUMNS, &rows))
+    let mut columns = COLUMNS.to_vec();
+    columns.extend(all.iter().any(|device| !device.labels.is_empty()).then_some(LABELS_COLUMN));
+    context.print_rows_in_full(&columns, &context.by_name(COLUMNS, &rows))
 }
 
 async fn export(
@@ -246,13 +302,14 @@ async fn export(
     org: &str,
     app: &str,
     state: Option<String>,
+    selector: &SelectorQuery,
     with_units: bool,
 ) -> Result<(), Failure> {
     let filter = state.map(|state| format!("state:{state}"));
     let list = ListQuery { filter, ..ListQuery::default() };
     let mut units = UnitsQuery::default();
     units.units = with_units.then_some(true);
-    let request = requests::export_devices(org, app).query(&list).query(&units);
+    let request = requests::export_devices(org, app).query(&list).query(selector).query(&units);
     copy_to_stdout(context.client.stream(request).await?).await
 }
 
@@ -271,8 +328,9 @@ fn row(device: &DevicePresenceView, via: Option<&str>) -> Value {
         "outstanding": device.outstanding,
         "round_trip": device.round_trip_ms.map(|ms| format!("{ms} ms")),
         "certificate": device.keys.last().and_then(|key| key.certificate.as_ref()),
-        "keys": device.keys.len().max(1),
+        "keys": device.keys.len(),
         "via": via,
+        "labels": label_text(device.labels.iter().map(|(name, value)| (name, value.as_str()))),
     })
 }
 
@@ -288,7 +346,8 @@ fn print_device(
     record["documents"] = detail.outstanding_documents.join(", ").into();
     record["budget"] = json!(detail.presence.hourly_budget_bytes.map(format_size));
     record["reason"] = json!(detail.presence.explanation);
-    let further = [("BUDGET PER HOUR", "/budget"), ("UNDELIVERED DOCUMENTS", "/documents")];
+    let further =
+        [LABELS_COLUMN, ("BUDGET PER HOUR", "/budget"), ("UNDELIVERED DOCUMENTS", "/documents")];
     context.print_record(&[&COLUMNS[..COLUMNS.len() - 2], &further].concat(), &record)?;
     let keys = detail.presence.keys.iter().rev().map(|key| {
         let change = key.change.as_ref().zip(key.changed_at.map(format_timestamp));
@@ -331,6 +390,19 @@ fn print_formation(context: &Context, presence: &FormationPresence) -> Result<()
         ("SILENT AND MUTED", "/muted"),
         ("RETIRED", "/retired"),
         ("NEVER SEEN", "/never_seen"),
+        ("NOT ENROLLED", "/not_enrolled"),
     ];
-    context.print_record(&columns, &record)
+    context.print_record(&columns, &record)?;
+    for unmatched in presence.selectors.iter().filter(|one| one.devices == 0) {
+        eprintln!("warning: no device matches `{}` at present", unmatched.selector);
+    }
+    let selectors = presence.selectors.iter().map(|one| {
+        json!({
+            "selector": one.selector,
+            "devices": one.devices,
+            "interval": one.interval_ms.map(format_duration),
+            "muted": one.muted_until.map(format_timestamp),
+        })
+    });
+    context.print_details(SELECTOR_COLUMNS, &selectors.collect::<Vec<_>>())
 }

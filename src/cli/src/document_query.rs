@@ -38,6 +38,9 @@ pub(super) struct Query {
     /// co (contains), sw (starts with), ew (ends with) and pr (present)
     #[arg(long, visible_alias = "where", value_name = "CONDITION", value_parser = amount::filter)]
     filter: Option<String>,
+    /// Only documents of the devices whose labels match, such as 'team = "north"'
+    #[arg(long, value_name = "CONDITION")]
+    selector: Option<String>,
     /// Only documents whose key or values contain each of these words
     #[arg(long, value_name = "WORDS")]
     text: Option<String>,
@@ -93,6 +96,7 @@ impl Query {
         query.collection = self.collection;
         query.prefix = self.prefix;
         query.filter = self.filter;
+        query.selector = self.selector;
         query.q = self.text;
         query.bbox = self.bbox;
         query.fields = self.fields;

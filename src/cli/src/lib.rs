@@ -22,6 +22,7 @@ mod contexts;
 mod declarative;
 mod decoding;
 mod device;
+mod device_labels;
 mod device_time;
 mod document;
 mod document_erasure;

@@ -1,6 +1,7 @@
 //! `device list --links`, `formation budget`, `check`, `dismiss` and `transfers`: the links between the gateway and devices.
 
 use clap::Args;
+use peat_gateway_api_types::query::SelectorQuery;
 use peat_gateway_api_types::{LinkBudget, LinkSelection, LinkView, WaitingTransfer};
 use peat_gateway_client::requests;
 use serde_json::{Value, json};
@@ -69,8 +70,13 @@ pub(super) struct Budget {
 }
 
 /// Prints a formation's links.
-pub(super) async fn list(context: &Context, org: &str, app: &str) -> Result<(), Failure> {
-    let response = context.client.list(requests::list_links(org, app)).await?;
+pub(super) async fn list(
+    context: &Context,
+    org: &str,
+    app: &str,
+    selector: &SelectorQuery,
+) -> Result<(), Failure> {
+    let response = context.client.list(requests::list_links(org, app).query(selector)).await?;
     let links = items(response.json());
     let text = match context.format {
         Format::Json => context.rows(COLUMNS, links),

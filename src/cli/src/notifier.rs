@@ -83,6 +83,9 @@ struct Set {
     /// Send a heartbeat after this long without a message; 0s turns it off
     #[arg(long, value_name = "DURATION", value_parser = durations::MILLISECONDS)]
     heartbeat: Option<u64>,
+    /// Send only the problems of the devices whose labels match, such as 'team = "harbor"'; '' sends all again
+    #[arg(long, value_name = "CONDITION")]
+    selector: Option<String>,
 }
 
 const COLUMNS: &[Column] = &[
@@ -91,6 +94,7 @@ const COLUMNS: &[Column] = &[
     ("FORMAT", "/format"),
     ("DELAY", "/delay"),
     ("HEARTBEAT", "/heartbeat"),
+    ("SELECTOR", "/selector"),
     ("OPEN PROBLEMS", "/open_problems"),
     ("LAST DELIVERY", "/delivered"),
     ("FAILURE", "/failure"),
@@ -206,6 +210,7 @@ impl Set {
         body.delay_ms = self.delay.or_else(|| Some(stored.as_ref()?.delay_ms));
         body.heartbeat_interval_ms =
             self.heartbeat.or_else(|| stored.as_ref()?.heartbeat_interval_ms);
+        body.selector = self.selector.or_else(|| stored.as_ref()?.selector.clone());
         body.format = self.format.or_else(|| Some(stored?.format));
         Ok(body)
     }

@@ -58,6 +58,9 @@ enum Verb {
     Create {
         #[command(flatten)]
         formation: FormationArgument,
+        /// Enroll only this node ID, and list the device now
+        #[arg(long, value_name = "NODE_ID")]
+        device: Option<String>,
         /// Description of the token
         #[arg(long)]
         label: String,
@@ -123,8 +126,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
     let org = &*context.org(arguments.org).await?;
     match arguments.verb {
-        Verb::Create { formation, label, uses, expires_in, join, grant } => {
+        Verb::Create { formation, device, label, uses, expires_in, join, grant } => {
             let body = TokenBody {
+                node_id: device,
                 app_id: formation.id(),
                 label,
                 max_uses: Some(uses),

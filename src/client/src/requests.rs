@@ -203,6 +203,8 @@ operations! {
     get_presence(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/presence" => FormationPresence;
     update_presence(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}/presence" body PresenceUpdate => FormationPresence;
     list_devices(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/devices" => Vec<DevicePresenceView>;
+    update_inventory(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}/devices" body InventoryUpdate => FormationPresence;
+    remove_device(org_id, app_id, device): DELETE "/orgs/{org_id}/formations/{app_id}/devices/{device}" => ();
     export_devices(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/device-export" => Stream;
     get_device(org_id, app_id, device): GET "/orgs/{org_id}/formations/{app_id}/devices/{device}" => DeviceDetail;
     update_device(org_id, app_id, device): PATCH "/orgs/{org_id}/formations/{app_id}/devices/{device}" body PresenceUpdate => DeviceDetail;

@@ -270,7 +270,7 @@ impl Resources {
             formations,
             presence: Presence::new(store.clone()),
             links: Links::new(store.clone(), rosters.clone()),
-            devices: Devices::new(store.clone(), rosters),
+            devices: Devices::new(store.clone(), rosters.clone()),
             notifiers: Notifiers::new(
                 store.clone(),
                 keyring.clone(),
@@ -287,6 +287,7 @@ impl Resources {
                 authenticator.clone(),
                 access_log.clone(),
                 keyring.clone(),
+                rosters.clone(),
             ),
             journal: Journal::new(store.clone(), authenticator.clone(), access_log.clone()),
             sinks,

@@ -6,10 +6,10 @@ use crate::command::{ChangeLinks, LinkChange, PEERS_PER_COMMAND_MAX, ReportLinks
 use crate::ids::{AppId, OrgId, PublicKey};
 use crate::outcome::Outcome;
 use crate::query::device_keys::device_keys;
-use crate::record::{DeviceLinkSettings, LinkReport, Peer};
+use crate::record::{DeviceLinkSettings, LinkReport, PEERS_PER_FORMATION_MAX, Peer};
 use crate::rejection::Message;
 use crate::space::{Reader as _, Space};
-use crate::version_gates::DEVICE_KEYS_FROM;
+use crate::version_gates::{DEVICE_KEYS_FROM, SAFE_DEFAULTS_FROM};
 use crate::{keys, query};
 
 /// Stores the reports of known peers, which bounds their number.
@@ -68,6 +68,9 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: &ChangeLinks) -> Deci
         found(peers.first(), || Message::PeerNotFound { key: *device })?;
     } else {
         peers = query::peers(&work.rows, org_id, app_id)?;
+        if !work.has_version(SAFE_DEFAULTS_FROM)? {
+            peers.truncate(PEERS_PER_FORMATION_MAX);
+        }
         update(&mut all.formation);
     }
     if *change == LinkChange::Dismiss {

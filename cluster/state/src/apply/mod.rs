@@ -42,6 +42,7 @@ mod history;
 mod idempotency;
 mod import;
 mod ingress;
+mod inventory;
 mod jobs;
 mod journal;
 mod links;

@@ -1,14 +1,14 @@
 //! Records where mesh nodes were last seen, so that the next leader can dial them immediately.
 
 use super::work::{ApplyContext, Decided, reject};
-use super::{contacts, device_keys, links, version};
+use super::{contacts, device_keys, inventory, links, version};
 use crate::command::{PEERS_PER_COMMAND_MAX, RecordPeers};
 use crate::ids::{AppId, OrgId, PublicKey};
 use crate::outcome::Outcome;
 use crate::record::{PEER_ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX, PEERS_PER_FORMATION_MAX, Peer};
 use crate::rejection::Message;
 use crate::space::Space;
-use crate::version_gates::PRESENCE_FROM;
+use crate::version_gates::{PRESENCE_FROM, SAFE_DEFAULTS_FROM};
 use crate::{keys, query};
 
 /// Length of an endpoint ID, in hex characters.
@@ -41,20 +41,28 @@ pub(super) fn remember(work: &mut ApplyContext<'_>, command: RecordPeers) -> Dec
     Ok(Outcome::Done)
 }
 
-/// Evicts the oldest disconnected peers above the limit. Scans all peers, so it runs only when one is added.
+/// Evicts the oldest disconnected peers above the limit, toward which listed and certified devices don't count. Scans all
+/// peers, so it runs only when one is added.
 fn evict_oldest(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
-    let mut seen: Vec<(u64, String)> = Vec::new();
+    let mut seen = Vec::new();
+    let mut connected = Vec::new();
     let epoch = query::epoch(&work.rows)?.map(|current| current.epoch);
-    let mut connected = 0;
     let range = keys::peer_range(org, app);
     query::scan_records(&work.rows, Space::Peer, &range, false, &mut |_, peer: Peer| {
-        match peer.connected_since(epoch, work.entry.now) {
-            Some(_) => connected += 1,
-            None => seen.push((peer.last_seen, peer.peer_id)),
-        }
+        let is_connected = peer.connected_since(epoch, work.entry.now).is_some();
+        let peers = if is_connected { &mut connected } else { &mut seen };
+        peers.push((peer.last_seen, peer.peer_id));
         true
     })?;
-    let surplus = (seen.len() + connected).saturating_sub(PEERS_PER_FORMATION_MAX);
+    let is_over = seen.len() + connected.len() > PEERS_PER_FORMATION_MAX;
+    if is_over && work.has_version(SAFE_DEFAULTS_FROM)? {
+        seen = strangers(work, org, app, seen)?;
+        if seen.is_empty() {
+            return Ok(());
+        }
+        connected = strangers(work, org, app, connected)?;
+    }
+    let surplus = (seen.len() + connected.len()).saturating_sub(PEERS_PER_FORMATION_MAX);
     seen.sort_unstable();
     for (_, peer_id) in seen.iter().take(surplus) {
         work.rows.delete(Space::Peer, keys::peer(org, app, peer_id))?;
@@ -64,6 +72,23 @@ fn evict_oldest(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decide
         }
     }
     Ok(())
+}
+
+/// Keeps the peers that are neither listed nor certified. Each is given as its last contact and its ID.
+fn strangers(
+    work: &ApplyContext<'_>,
+    org: &OrgId,
+    app: &AppId,
+    peers: Vec<(u64, String)>,
+) -> Decided<Vec<(u64, String)>> {
+    let mut kept = Vec::new();
+    for (last_seen, peer_id) in peers {
+        match PublicKey::from_hex(&peer_id) {
+            Some(key) if inventory::is_accounted_for(work, org, app, &key)? => {}
+            _ => kept.push((last_seen, peer_id)),
+        }
+    }
+    Ok(kept)
 }
 
 fn check(peer: &Peer) -> Decided<()> {

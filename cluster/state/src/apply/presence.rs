@@ -1,7 +1,7 @@
 //! Stores what is expected of devices and whether they are in contact, and journals their transitions. (ADR 0067)
 
 use super::work::{ApplyContext, Decided, reject};
-use super::{device_keys, journal};
+use super::{device_keys, inventory, journal};
 use crate::command::{ChangePresence, PEERS_PER_COMMAND_MAX, PresenceChange, ReportPresence};
 use crate::hash::sha256;
 use crate::ids::{AppId, PublicKey};
@@ -10,8 +10,8 @@ use crate::query::device_keys::current_key;
 use crate::query::presence::presence_after_removal;
 use crate::record::device_keys::KeyChange;
 use crate::record::{
-    CONTACT_INTERVAL_MS_MIN, DevicePresence, EventRun, Images, POLICY_TEXT_BYTES_MAX,
-    PresenceState, RunEvent,
+    CONTACT_INTERVAL_MS_MIN, DevicePresence, EventRun, Expectation, Images, POLICY_TEXT_BYTES_MAX,
+    PresenceState, RunEvent, SELECTORS_MAX,
 };
 use crate::rejection::Message;
 use crate::space::Space;
@@ -41,16 +41,27 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangePresence) -> De
     }
     let is_collection =
         |name: &String| (1..=POLICY_TEXT_BYTES_MAX).contains(&name.len()) && !name.contains(':');
+    let now = work.entry.now;
+    let is_interval = |ms: Option<u64>| ms.is_none_or(|ms| ms >= CONTACT_INTERVAL_MS_MIN);
     for change in changes {
         let expectation =
             if device.is_some() { &mut own.expectation } else { &mut settings.expectation };
         match change {
-            PresenceChange::Interval(ms) if ms.is_none_or(|ms| ms >= CONTACT_INTERVAL_MS_MIN) => {
-                expectation.interval_ms = ms;
-            }
+            PresenceChange::Interval(ms) if is_interval(ms) => expectation.interval_ms = ms,
             PresenceChange::Mute(ms) => {
-                expectation.muted_until = ms.map(|ms| work.entry.now.saturating_add(ms));
+                expectation.muted_until = ms.map(|ms| now.saturating_add(ms))
             }
+            PresenceChange::SelectorInterval(selector, ms)
+                if device.is_none() && is_interval(ms) =>
+            {
+                settings.selectors.entry(selector).or_default().interval_ms = ms;
+            }
+            PresenceChange::SelectorMute(selector, ms) if device.is_none() => {
+                settings.selectors.entry(selector).or_default().muted_until =
+                    ms.map(|ms| now.saturating_add(ms));
+            }
+            PresenceChange::List(name, labels) => inventory::label(work, &org, &app, name, labels)?,
+            PresenceChange::Unlist(name) => inventory::remove(work, &org, &app, &name)?,
             PresenceChange::Retire(is_retired) if device.is_some() => own.is_retired = is_retired,
             PresenceChange::Replace(_) | PresenceChange::Rekey(_) | PresenceChange::Unlink(_)
                 if device.is_some() => {}
@@ -61,6 +72,13 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangePresence) -> De
             }
             _ => return reject(Message::InvalidPresenceSettings),
         }
+    }
+    settings.selectors.retain(|_, expectation| {
+        expectation.muted_until.take_if(|until| *until <= now);
+        *expectation != Expectation::default()
+    });
+    if settings.selectors.len() > SELECTORS_MAX {
+        return reject(Message::TooManySelectors);
     }
     match &device {
         Some(key) => {

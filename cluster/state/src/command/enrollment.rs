@@ -39,6 +39,9 @@ pub struct CreateToken {
     /// The validity period of those certificates, in ms; `None` uses the formation's setting.
     #[n(9)]
     pub certificate_validity_ms: Option<u64>,
+    /// The only node ID that the token enrolls, which is added to the inventory. Requires cluster version 12 if set.
+    #[n(10)]
+    pub node_id: Option<MeshNodeId>,
 }
 
 /// Revokes a token, which remains listed. Idempotent. Rejected with: `not_found`.

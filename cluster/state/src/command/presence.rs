@@ -4,10 +4,10 @@ use minicbor::{Decode, Encode};
 
 use super::Fence;
 use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey};
-use crate::record::PresenceState;
+use crate::record::{LabelChanges, PresenceState};
 
 /// A client request about what is expected of one device, or of a formation. Rejected with: `formation_not_found`,
-/// `not_found`, `invalid_settings`.
+/// `not_found`, `invalid_settings`, `quota_exceeded`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct ChangePresence {
@@ -45,6 +45,18 @@ impl ChangePresence {
         use PresenceChange::{Rekey, Replace, Unlink};
         self.changes.iter().any(|change| matches!(change, Replace(_) | Rekey(_) | Unlink(_)))
     }
+
+    /// Whether the command adds, labels or removes a listed device.
+    pub(crate) fn changes_inventory(&self) -> bool {
+        use PresenceChange::{List, Unlist};
+        self.changes.iter().any(|change| matches!(change, List(..) | Unlist(_)))
+    }
+
+    /// Whether the command changes what is expected of the devices that a selector matches.
+    pub(crate) fn changes_selectors(&self) -> bool {
+        use PresenceChange::{SelectorInterval, SelectorMute};
+        self.changes.iter().any(|change| matches!(change, SelectorInterval(..) | SelectorMute(..)))
+    }
 }
 
 /// One setting of a [`ChangePresence`].
@@ -72,6 +84,18 @@ pub enum PresenceChange {
     /// Undoes either of those. Since version 10.
     #[n(6)]
     Unlink(#[n(0)] PublicKey),
+    /// Adds a name to the inventory unless it is there, and changes its labels. Since version 12.
+    #[n(7)]
+    List(#[n(0)] MeshNodeId, #[n(1)] LabelChanges),
+    /// Removes a name from the inventory, with its labels. Since version 12.
+    #[n(8)]
+    Unlist(#[n(0)] MeshNodeId),
+    /// Like [`Self::Interval`], for the devices that a selector matches. Since version 12.
+    #[n(9)]
+    SelectorInterval(#[n(0)] String, #[n(1)] Option<u64>),
+    /// Like [`Self::Mute`], for the devices that a selector matches. Since version 12.
+    #[n(10)]
+    SelectorMute(#[n(0)] String, #[n(1)] Option<u64>),
 }
 
 /// Records that devices have changed their state. Rejected with: `formation_not_found`, `too_many_peers`.

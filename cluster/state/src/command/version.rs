@@ -30,7 +30,7 @@
 //!               gaps of the clock, forced resets of the clock, the delivery periods and withheld content of sinks, audit entries that name devices and publications,
 //!               security settings
 //!   version 12  tokens and role bindings that end with a device or a person, missed deletions, withheld content of deleted formations,
-//!               roles and people in the recovery log, the public URL and the outbound list, the device's time
+//!               roles and people in the recovery log, the public URL and the outbound list, the device's time, the inventory and selectors
 //! ```
 //!
 //! # Adding a command or a new form of one
@@ -57,8 +57,8 @@
 use super::{
     ChangeAccess, ChangeClock, ChangeDocument, ChangeLinks, ChangePresence, ChangeSecuritySettings,
     ChangeTrust, Command, CoverageUpdate, CreateFormation, Entitlement, EventBody, NewEvent,
-    NotifierUpdate, ReportCoverage, ReportNotifier, SequencedEvent, SetPolicies, SinkUpdate,
-    StartJob, TrimPastVersions, TrustChange, UpdateFormation,
+    NotifierUpdate, ReportCoverage, ReportNotifier, SequencedEvent, SetNotifier, SetPolicies,
+    SinkUpdate, StartJob, TrimPastVersions, TrustChange, UpdateFormation,
 };
 use crate::query::security_settings::{OUTBOUND_ALLOW, PUBLIC_URL};
 use crate::record::{
@@ -98,6 +98,7 @@ impl Command {
             }
             Command::ImportResource(c) => c.create.minimum_version().max(IMPORT_FROM),
             Command::ImportAudit(_) => IMPORT_FROM,
+            Command::CreateToken(c) if c.node_id.is_some() => SAFE_DEFAULTS_FROM,
             Command::ChangeRule(_) => IDENTITY_FROM,
             Command::RecordRejections(c)
                 if c.rejections.iter().any(|one| one.details.is_some()) =>
@@ -301,6 +302,14 @@ impl Command {
                 POSITION_FIELDS_FROM
             }
             Command::TrimPastVersions(TrimPastVersions { before: Some(_), .. }) => RETENTION_FROM,
+            Command::ChangePresence(c) if c.changes_inventory() || c.changes_selectors() => {
+                SAFE_DEFAULTS_FROM
+            }
+            Command::SetNotifier(SetNotifier { settings: Some((settings, _)), .. })
+                if settings.selector.is_some() =>
+            {
+                SAFE_DEFAULTS_FROM
+            }
             Command::ChangePresence(ChangePresence { derived_names: Some(_), .. })
             | Command::ChangeLinks(ChangeLinks { derived_names: Some(_), .. }) => DEVICE_NAMES_FROM,
             Command::ChangePresence(change) if change.changes_keys() => DEVICE_KEYS_FROM,

@@ -30,8 +30,13 @@ pub(super) fn change_links(c: &ChangeLinks) -> Description<'_> {
 }
 
 pub(super) fn change_presence(c: &ChangePresence) -> Description<'_> {
-    let action =
-        if c.changes_keys() { Action::ChangeDeviceKeys } else { Action::ChangePresenceSettings };
+    let action = if c.changes_keys() {
+        Action::ChangeDeviceKeys
+    } else if c.changes_inventory() {
+        Action::ChangeInventory
+    } else {
+        Action::ChangePresenceSettings
+    };
     let audit = audit(action, &c.org_id, &c.app_id);
     client(Grows, audit, Role(Operation::UpdateFormation), Never)
 }

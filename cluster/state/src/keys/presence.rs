@@ -2,7 +2,7 @@
 
 use super::{KeyRange, kinds};
 use crate::codec::Key;
-use crate::ids::{AppId, OrgId, PublicKey};
+use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey};
 use crate::record::CONTACT_HOURS;
 
 /// Returns the key of a formation's [`crate::record::PresenceSettings`].
@@ -18,6 +18,16 @@ pub fn device_presence(org: &OrgId, app: &AppId, device: &PublicKey) -> Vec<u8> 
 /// Returns the range of a formation's [`device_presence`] rows.
 pub fn device_presence_range(org: &OrgId, app: &AppId) -> KeyRange {
     kinds::DEVICE_PRESENCE.in_formation(org, app).range()
+}
+
+/// Returns the key of a [`crate::record::ListedDevice`].
+pub fn listed_device(org: &OrgId, app: &AppId, name: &MeshNodeId) -> Vec<u8> {
+    kinds::LISTED_DEVICE.in_formation(org, app).text(name.as_str()).into_bytes()
+}
+
+/// Returns the range of a formation's [`listed_device`] rows.
+pub fn listed_device_range(org: &OrgId, app: &AppId) -> KeyRange {
+    kinds::LISTED_DEVICE.in_formation(org, app).range()
 }
 
 /// Returns the key of a [`crate::record::ContactHour`]. Each hour overwrites the one a week earlier.

@@ -4,8 +4,7 @@ use super::{record, records, scan_records};
 use crate::ids::{AppId, OrgId, PublicKey};
 use crate::keys;
 use crate::record::{
-    Formation, FormationStatus, LinkReport, LinkSettings, MeshIdOwner, PEERS_PER_FORMATION_MAX,
-    Peer, SealedSecret,
+    Formation, FormationStatus, LinkReport, LinkSettings, MeshIdOwner, Peer, SealedSecret,
 };
 use crate::space::{ReadError, Reader, Space};
 
@@ -93,9 +92,9 @@ pub fn peer(
     record(reader, Space::Peer, &keys::peer(org, app, peer_id))
 }
 
-/// Returns the mesh nodes of a formation by ID, at most [`PEERS_PER_FORMATION_MAX`].
+/// Returns the mesh nodes of a formation by ID.
 pub fn peers(reader: &dyn Reader, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError> {
-    records(reader, Space::Peer, &keys::peer_range(org, app), PEERS_PER_FORMATION_MAX)
+    records(reader, Space::Peer, &keys::peer_range(org, app), usize::MAX)
 }
 
 /// Returns the measurements of the links to a device, which are empty before its first report.

@@ -24,6 +24,7 @@ mod generated_keys;
 mod history;
 mod import;
 mod ingress;
+mod inventory;
 mod job;
 mod journal;
 pub(crate) mod maintenance;
@@ -98,6 +99,7 @@ pub use import::{import_mark, is_imported_organization, last_imported_entry};
 pub use ingress::{
     count_ingress_commands, ingress_cursor, ingress_dead_letters, ingress_health, ingress_queue,
 };
+pub use inventory::{listed_device, listed_devices};
 pub use job::{dead_letters_of_job, job, job_progress, jobs, running_jobs};
 pub use journal::{
     JournalBounds, JournaledEvent, bound_ids_from, deleted_content, hide_deleted_content,

@@ -228,6 +228,7 @@ actions! {
     CheckDevices = "check_devices", Under(UpdateFormation);
     DismissOutstandingDocuments = "dismiss_outstanding_documents", Under(UpdateFormation);
     ChangePresenceSettings = "change_presence_settings", Under(UpdateFormation);
+    ChangeInventory = "change_inventory", Under(UpdateFormation);
     ChangeDeviceKeys = "change_device_keys", Under(UpdateFormation);
     SetPolicies = "set_policies", Under(UpdateFormation);
     SetApplicationKey = "set_application_key", Under(UpdateFormation);

@@ -53,6 +53,9 @@ pub struct EnrollmentToken {
     /// Whether an operator has revoked the token.
     #[n(13)]
     pub revoked: bool,
+    /// The only node ID that the token enrolls; `None` for any. Since version 12.
+    #[n(14)]
+    pub node_id: Option<MeshNodeId>,
 }
 
 impl EnrollmentToken {
@@ -62,10 +65,16 @@ impl EnrollmentToken {
             && self.expires_at.is_none_or(|end| now < end)
             && self.max_uses.is_none_or(|max| self.uses < max)
     }
+
+    /// Whether a device may enroll under this node ID with the token.
+    pub fn is_for(&self, node: &MeshNodeId) -> bool {
+        self.node_id.as_ref().is_none_or(|only| only == node)
+    }
 }
 
-/// Maximum number of tokens per formation; more are rejected with `quota_exceeded`.
-pub const TOKENS_PER_FORMATION_MAX: u32 = 1000;
+/// Maximum number of tokens per formation: one for each listed device, and a thousand others. More are rejected with
+/// `quota_exceeded`.
+pub const TOKENS_PER_FORMATION_MAX: u32 = super::LISTED_DEVICES_MAX + 1000;
 /// Maximum size in bytes of a token's label.
 pub const TOKEN_LABEL_BYTES_MAX: usize = 256;
 
@@ -169,6 +178,9 @@ pub struct EnrollmentCounters {
     /// Denied requests that are kept.
     #[cbor(n(6), skip_if = "is_zero")]
     pub denied: u32,
+    /// Devices in the inventory. Since version 12.
+    #[cbor(n(7), skip_if = "is_zero")]
+    pub listed: u32,
 }
 
 /// An organization's enrollments by minute, for the last hour.

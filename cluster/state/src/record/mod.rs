@@ -33,6 +33,7 @@ mod identity;
 mod images;
 mod import;
 mod ingress;
+mod inventory;
 mod job;
 mod journal;
 mod last_change;
@@ -134,6 +135,9 @@ pub use ingress::{
     INGRESS_DEAD_LETTERS_MAX, INGRESS_PRINCIPAL, IngressCommand, IngressCursor, IngressFailure,
     IngressHealth, IngressMessage, IngressState, StreamPosition,
 };
+pub use inventory::{
+    LABELS_BYTES_MAX, LABELS_MAX, LISTED_DEVICES_MAX, LabelChanges, Labels, ListedDevice,
+};
 pub use job::{
     Comparison, DIFFERENCES_KEPT, Difference, DifferenceKind, JOBS_KEPT, Job, JobProgress,
     JobState, JobTask,
@@ -161,7 +165,7 @@ pub use policy::{
 };
 pub use presence::{
     CONTACT_HOURS, CONTACT_INTERVAL_MS_MIN, ContactHour, DevicePresence, Expectation,
-    PresenceSettings, PresenceState,
+    PresenceSettings, PresenceState, SELECTORS_MAX,
 };
 pub use provider::{GROUPS_MAX, PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Person, Provider};
 pub use raise::raised_at_least;

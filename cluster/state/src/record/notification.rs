@@ -49,6 +49,9 @@ pub struct NotifierSettings {
     /// If set, a heartbeat is sent after this long without a message.
     #[n(3)]
     pub heartbeat_interval_ms: Option<u64>,
+    /// If set, only the problems of the devices that it matches are sent. Since cluster version 12.
+    #[n(4)]
+    pub selector: Option<String>,
 }
 
 /// A problem, as it was sent.

@@ -1,11 +1,15 @@
 //! Whether a formation's devices are in contact, and what operators expect of them. Since version 9. (ADR 0067)
 
+use std::collections::BTreeMap;
+
 use minicbor::{Decode, Encode};
 
 /// Minimum contact interval, in ms.
 pub const CONTACT_INTERVAL_MS_MIN: u64 = 10_000;
 /// The number of hours for which a device's contacts are kept.
 pub const CONTACT_HOURS: u64 = 7 * 24;
+/// Maximum number of selectors for which a formation has an interval or is muted.
+pub const SELECTORS_MAX: usize = 32;
 
 /// Whether a device is in contact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -79,6 +83,9 @@ pub struct PresenceSettings {
     /// An update of the document `<collection>:<node ID>` counts as contact with that device, whoever relays it.
     #[n(1)]
     pub heartbeat_collection: Option<String>,
+    /// What applies to the devices that each selector matches, now or later. Since version 12.
+    #[cbor(n(2), skip_if = "BTreeMap::is_empty")]
+    pub selectors: BTreeMap<String, Expectation>,
 }
 
 /// A device's presence, as the leader last reported it.

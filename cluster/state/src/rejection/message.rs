@@ -249,6 +249,12 @@ messages! {
     263 NotifierNotFound { 0 name: String } => NotFound, NOT_FOUND;
     264 TooManyNotifiers => TooMany, QUOTA_EXCEEDED;
 
+    // The inventory
+    290 InventoryFull => TooMany, QUOTA_EXCEEDED;
+    291 TooManyLabels { 0 node: MeshNodeId } => Invalid, INVALID_SETTINGS;
+    292 TooManySelectors => TooMany, QUOTA_EXCEEDED;
+    293 TooManyTokens => TooMany, QUOTA_EXCEEDED;
+
     // Moves
     265 OrganizationMoving { 0 org: OrgId } => Conflict, ORGANIZATION_MOVING;
     266 OrganizationMoved { 0 org: OrgId } => Conflict, ORGANIZATION_MOVING;

@@ -183,6 +183,8 @@ pub(super) fn render(message: &Message) -> String {
         TokenValidityZero => "certificate_validity_ms must be at least 1";
         TokenExists { token } => "enrollment token '{token}' already exists";
         TokenLimit =>
+            "the formation has reached its limit of 1000 tokens; delete unused tokens, or finalize the upgrade";
+        TooManyTokens =>
             "the formation has reached its limit of {TOKENS_PER_FORMATION_MAX} tokens; delete \
              unused tokens";
         TokenNotFound { token } => "there is no enrollment token '{token}'";
@@ -336,6 +338,15 @@ pub(super) fn render(message: &Message) -> String {
             "a device can't replace itself or its own successor; name the old device and the new one";
         KeyNotLinkedByOperator { key } =>
             "no operator has linked the key {key} to this device; `device get` lists its keys";
+        InventoryFull =>
+            "the formation has reached its limit of {} listed devices; remove retired or revoked ones with \
+             `device remove`", crate::record::LISTED_DEVICES_MAX;
+        TooManyLabels { node } =>
+            "the device '{node}' can have at most {} labels, with {} bytes in all; remove or shorten some",
+            crate::record::LABELS_MAX, crate::record::LABELS_BYTES_MAX;
+        TooManySelectors =>
+            "a formation can have intervals and muting for at most {} selectors; remove one",
+            crate::record::SELECTORS_MAX;
         InvalidPresenceSettings =>
             "a contact interval must be at least {} ms; only a device can be retired; and only a formation has a \
              heartbeat collection, whose name has no `:`", crate::record::CONTACT_INTERVAL_MS_MIN;

@@ -111,6 +111,24 @@ pub fn escape_formulas(cell: &str) -> String {
     safe
 }
 
+/// The number of digits that a spreadsheet keeps of a number.
+const SPREADSHEET_DIGITS_MAX: usize = 15;
+
+/// Keeps a spreadsheet from evaluating text, or from turning it into a number that loses digits.
+pub fn text_cell(text: &str) -> String {
+    let trimmed = text.trim();
+    let bare = trimmed.strip_prefix(['-', '+']).unwrap_or(trimmed);
+    let is_number =
+        bare.starts_with(|first: char| first.is_ascii_digit()) && bare.parse::<f64>().is_ok();
+    let has_leading_zero = matches!(bare.as_bytes(), [b'0', b'0'..=b'9', ..]);
+    let is_long = bare.len() > SPREADSHEET_DIGITS_MAX && !bare.contains('.');
+    if is_number && (has_leading_zero || is_long || bare.contains(['e', 'E'])) {
+        format!("'{text}")
+    } else {
+        escape_formulas(text)
+    }
+}
+
 /// Whether text is a decimal number without an exponent. `+4930123` isn't, because a spreadsheet would drop the plus
 /// from a phone number.
 fn is_plain_number(text: &str) -> bool {

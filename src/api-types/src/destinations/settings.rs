@@ -3,6 +3,8 @@
 //! The API and the replicated state have an older shape: a [`SinkType`](super::SinkType) and
 //! [`SinkOptions`](super::SinkOptions) for all kinds, with a bucket as an option of files. Only `codec` translates it.
 
+use peat_gateway_state::record::Sink;
+
 use super::{
     FileOptions, FileSink, KafkaOptions, KafkaSink, NatsOptions, NatsSink, Partitioning,
     PostgresSink, RedisSink, S3Options, SinkRoute, WebhookSink,
@@ -93,6 +95,13 @@ pub struct HttpAccess {
     pub route: Option<SinkRoute>,
     /// Whether requests are signed with the nodes' AWS identity instead of the sink's credentials.
     pub aws_node_identity: bool,
+}
+
+impl SinkSettings {
+    /// Whether the sink with these settings stores the position of each event, for which it needs the whole document.
+    pub fn writes_locations(&self, sink: &Sink) -> bool {
+        matches!(self.target, Target::Postgres(_)) && sink.device_time == Some(true)
+    }
 }
 
 impl Target {

@@ -32,7 +32,7 @@ pub struct DevicesQuery {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct PeersQuery {
-    /// The maximum number of peers on a page: 1 to 1000. If omitted, up to 1024 are listed.
+    /// The maximum number of peers on a page: 1 to 1000. If omitted, all are listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<usize>,
     /// The opaque position at which the page begins, from the previous page's `Link` header.
@@ -73,6 +73,16 @@ pub struct AffectedDevicesQuery {
 fn trimmed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<RequestState>, D::Error> {
     let text = Option::<String>::deserialize(deserializer)?;
     text.map(|text| RequestState::deserialize(StrDeserializer::new(text.trim()))).transpose()
+}
+
+/// Chooses devices by their labels.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct SelectorQuery {
+    /// Only devices that match a condition such as `team = "north" and type = "truck"`, in the syntax of document
+    /// filters. Besides labels, it can use `@name`, `@formation` and `@state`. Requires `certificate:read`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
 }
 
 /// Whether to describe devices by their documents.

@@ -114,6 +114,10 @@ pub struct ContentQuery {
     /// paths of the content, it can use `@key`, `@collection`, `@id`, `@modified`, `@device_time` and `@sender`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub filter: Option<String>,
+    /// Only documents whose key names a device that matches this selector, such as `team = "north"`. Requires
+    /// `certificate:read`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
     /// Only documents whose key or values contain each of these words, ignoring case.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,

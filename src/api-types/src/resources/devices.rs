@@ -8,17 +8,28 @@ use utoipa::ToSchema;
 
 use crate::{GeoPosition, LinkView};
 
+/// The state of a device that is listed, and has no key yet.
+pub const NOT_ENROLLED: &str = "not_enrolled";
+
 /// Whether a device is in contact.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct DevicePresenceView {
-    /// The device's current endpoint ID: 64 hexadecimal digits.
+    /// The device's current endpoint ID: 64 hexadecimal digits. Empty while it is `not_enrolled`.
     pub endpoint_id: String,
     /// The node ID in the device's certificate, or else the one in a heartbeat or a static peer from which its key is
     /// derived. Null if neither is known, or if the caller lacks permission to read certificates.
     pub node_id: Option<String>,
-    /// `connected`; `disconnected`; `silent` once it has exceeded its contact interval; `retired`; or `never_seen`.
+    /// `connected`; `disconnected`; `silent` once it has exceeded its contact interval; `retired`; `never_seen`; or
+    /// `not_enrolled` if it is only listed. More may be added.
     pub state: String,
+    /// What operators say about the device. Omitted if it has none, or if the caller lacks permission to read certificates.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// Whether the device is in the formation's inventory, and so is listed even without a key.
+    #[serde(default)]
+    #[schema(required = false)]
+    pub listed: bool,
     /// Why a device is `silent`: `heartbeat_overdue`, `contact_overdue`, `certificate_expired` or `documents_outstanding`.
     /// A `disconnected` one may have `relayed`, `passing_client`, `former_key` or `documents_outstanding`. Otherwise
     /// null. More may be added.
@@ -31,7 +42,7 @@ pub struct DevicePresenceView {
     pub since: Option<u64>,
     /// Unix time in ms of its last connection or relayed heartbeat, to within a minute.
     pub last_contact: Option<u64>,
-    /// The device's own contact interval, or else the formation's. Null if no contact is expected of it.
+    /// The device's own contact interval, or else a selector's or the formation's. Null if no contact is expected of it.
     pub interval_ms: Option<u64>,
     /// Whether the device's interval overrides the formation's.
     pub has_own_interval: bool,
@@ -167,8 +178,32 @@ pub struct FormationPresence {
     pub retired: u64,
     /// Devices that have a certificate and have never been in contact.
     pub never_seen: u64,
+    /// Devices that are listed, and have yet to enroll.
+    #[serde(default)]
+    #[schema(required = false)]
+    pub not_enrolled: u64,
+    /// The contact interval of the devices that each selector matches. Omitted if there is none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub selector_intervals_ms: BTreeMap<String, u64>,
+    /// The selectors that have an interval or are muted, with the devices that they match. Omitted if there is none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub selectors: Vec<SelectorView>,
     /// Unix time in ms of the last contact, if no device is connected although one has no interval to explain that.
     pub lost_since: Option<u64>,
+}
+
+/// What is expected of the devices that a selector matches.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct SelectorView {
+    /// The condition on labels.
+    pub selector: String,
+    /// Replaces the formation's interval. If several selectors match a device, the shortest applies.
+    pub interval_ms: Option<u64>,
+    /// Unix time in ms until which the devices' silence isn't a problem.
+    pub muted_until: Option<u64>,
+    /// The number of devices that it matches now.
+    pub devices: u64,
 }
 
 /// Changes what is expected of a device or a formation. Omitted fields stay as they are.
@@ -198,6 +233,16 @@ pub struct PresenceUpdate {
     /// For a device: the node ID or endpoint ID of a predecessor that becomes a device of its own again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unlink: Option<String>,
+    /// For a device: the labels to set. Null or an empty value removes one, and omitted ones stay.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub labels: Option<BTreeMap<String, Option<String>>>,
+    /// For a formation: applies `interval_ms` and `mute_ms` only to the devices that this selector matches, now or
+    /// later, such as `team = "north"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
+    /// For a formation: replaces the intervals of all selectors.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selector_intervals_ms: Option<BTreeMap<String, u64>>,
 }
 
 /// Evidence that a device reaches the gateway through another: a document whose key names the device has arrived from

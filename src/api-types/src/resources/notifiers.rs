@@ -72,9 +72,12 @@ pub struct NotifierBody {
     /// Sends a heartbeat after this many ms without a message; at least 1000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heartbeat_interval_ms: Option<u64>,
+    /// Sends only the problems of the devices that match this selector, such as `team = "harbor"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
 }
 
-redacted_debug!(NotifierBody { format, delay_ms, heartbeat_interval_ms });
+redacted_debug!(NotifierBody { format, delay_ms, heartbeat_interval_ms, selector });
 
 /// A webhook that is told about problems.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -90,6 +93,9 @@ pub struct NotifierView {
     pub delay_ms: u64,
     /// A heartbeat is sent after this many ms without a message.
     pub heartbeat_interval_ms: Option<u64>,
+    /// Only the problems of the devices that match this selector are sent. Omitted if all problems are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
     /// The number of problems that are announced and not yet resolved.
     pub open_problems: u64,
     /// Unix time in ms at which the webhook last acknowledged a message.

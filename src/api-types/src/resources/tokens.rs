@@ -32,6 +32,9 @@ pub struct TokenBody {
     /// The lifetime in ms of the certificates issued with the token. Default: the formation's setting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_validity_ms: Option<u64>,
+    /// The only node ID that the token enrolls. The device is added to the formation's inventory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node_id: Option<String>,
 }
 
 /// An enrollment token.
@@ -62,6 +65,9 @@ pub struct TokenView {
     pub created_by: String,
     /// Whether the token was revoked.
     pub revoked: bool,
+    /// The only node ID that the token enrolls. Omitted if it enrolls any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_id: Option<String>,
     /// The secret that a device uses to enroll. Returned only when the token is created, and omitted
     /// from the response to a retry.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -86,6 +92,7 @@ redacted_debug!(TokenView {
     created_at,
     created_by,
     revoked,
+    node_id,
 });
 
 impl From<EnrollmentToken> for TokenView {
@@ -103,6 +110,7 @@ impl From<EnrollmentToken> for TokenView {
             created_at: token.created_at,
             created_by: token.created_by,
             revoked: token.revoked,
+            node_id: token.node_id.map(|node| node.to_string()),
             token: None,
             join: None,
         }

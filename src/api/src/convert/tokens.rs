@@ -31,5 +31,6 @@ pub(crate) fn new_token(body: TokenBody) -> Result<NewToken, Error> {
         tier: body.tier.into(),
         permissions: mesh_permissions(body.permissions)?,
         certificate_validity_ms: body.certificate_validity_ms,
+        node_id: body.node_id,
     })
 }

@@ -14,7 +14,8 @@ use super::{Field, Key, Row};
 
 const BOOLEANS: &[&str] = &["true", "false"];
 const STATUSES: &[&str] = &["active", "suspended"];
-const PRESENCE_STATES: &[&str] = &["connected", "disconnected", "silent", "retired", "never_seen"];
+const PRESENCE_STATES: &[&str] =
+    &["connected", "disconnected", "silent", "retired", "never_seen", "not_enrolled"];
 const TIERS: &[&str] = &["authority", "infrastructure", "endpoint", "edge"];
 
 fn text(value: &str) -> Key {
@@ -206,7 +207,9 @@ impl Row for DevicePresenceView {
     ];
 
     fn id(&self) -> String {
-        self.endpoint_id.clone()
+        // A device that has yet to enroll has only a name.
+        let name = self.node_id.as_ref().filter(|_| self.endpoint_id.is_empty());
+        name.unwrap_or(&self.endpoint_id).clone()
     }
 
     fn texts(&self) -> Vec<&str> {
@@ -214,7 +217,12 @@ impl Row for DevicePresenceView {
             self.keys.iter().map(|key| key.node_id.as_ref().unwrap_or(&key.endpoint_id));
         let of_unit = self.unit.iter().flat_map(|unit| unit.callsign.iter().chain(&unit.documents));
         // A node ID that is derived from the shared key belongs to no certificate.
-        certified.chain(&self.node_id).chain(of_unit).map(String::as_str).collect()
+        certified
+            .chain(&self.node_id)
+            .chain(self.labels.values())
+            .chain(of_unit)
+            .map(String::as_str)
+            .collect()
     }
 }
 
@@ -254,7 +262,7 @@ impl Row for TokenView {
     }
 
     fn texts(&self) -> Vec<&str> {
-        vec![&self.label, &self.created_by]
+        vec![&self.label, &self.created_by, self.node_id.as_deref().unwrap_or_default()]
     }
 }
 

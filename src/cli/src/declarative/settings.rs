@@ -19,7 +19,7 @@ use super::secret::{References, SecretRef};
 /// What can't be written to a file.
 pub(super) const NOT_EXPORTED: [&str; 5] = [
     "roots of trust, certificates, enrollment tokens and API tokens",
-    "the budgets, intervals, muting and retirement of single devices",
+    "the inventory, and the budgets, intervals, muting and retirement of single devices",
     "the muting of formations",
     "SCIM directories and their trust",
     "imported CRLs",
@@ -156,7 +156,7 @@ settings! {
     /// A webhook that is told about problems. Use one entry for each.
     notifier: Notifier, of Either, PUT PUT "notifiers", Shape::Named, Secrets::CredentialsForUrl("url"),
         ["organization:update", "settings:update"],
-        json!({ "format": "json", "delay_ms": 30_000, "heartbeat_interval_ms": null });
+        json!({ "format": "json", "delay_ms": 30_000, "heartbeat_interval_ms": null, "selector": null });
     /// The key with which a formation's devices encrypt their documents.
     application_key: ApplicationKey, of Formation, PUT PUT "application-key", Shape::Optional("configured"),
         Secrets::Only("key"), ["formation:export-credentials"; 2], json!({});
@@ -166,9 +166,9 @@ settings! {
     /// The budget of each of a formation's devices that has none of its own. `device` isn't allowed.
     link_budget: LinkBudget, of Formation, PUT PUT "links/budget", Shape::Fields, Secrets::None,
         ["formation:update"; 2], LinkBudget::default();
-    /// When a formation's devices count as silent. Only `interval_ms` and `heartbeat_collection` are allowed.
+    /// When a formation's devices count as silent. Only `interval_ms`, `selector_intervals_ms` and `heartbeat_collection` are allowed.
     presence: PresenceUpdate, of Formation, PATCH PATCH "presence", Shape::Fields, Secrets::None,
-        ["formation:update"; 2], json!({ "interval_ms": 0, "heartbeat_collection": "" });
+        ["formation:update"; 2], json!({ "interval_ms": 0, "selector_intervals_ms": {}, "heartbeat_collection": "" });
     /// A formation's further settings.
     options: FormationSettings, of Formation, PATCH PATCH "settings", Shape::Fields, Secrets::None,
         ["formation:update"; 2], FormationSettings::default();
@@ -225,6 +225,9 @@ struct Notifier {
     /// Sends a heartbeat after this many ms without a message.
     #[serde(skip_serializing_if = "Option::is_none")]
     heartbeat_interval_ms: Option<u64>,
+    /// Sends only the problems of the devices that match this selector.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    selector: Option<String>,
     /// References to the webhook's credentials. An omitted one is kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<BTreeMap<String, SecretRef>>)]

@@ -1,6 +1,6 @@
 //! Reads and validates the list of devices.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
@@ -10,11 +10,13 @@ use clap::ValueEnum as _;
 use clap::builder::TypedValueParser as _;
 use peat_gateway_api_types::Rights;
 use peat_gateway_api_types::invisible_chars::is_invisible;
+use peat_gateway_api_types::labels::parse_name;
 use peat_gateway_config::duration;
 use peat_gateway_config::duration::Unit;
 use peat_gateway_crypto::ed25519;
-use peat_gateway_state::record::TOKEN_LABEL_BYTES_MAX;
+use peat_gateway_state::record::{LISTED_DEVICES_MAX, TOKEN_LABEL_BYTES_MAX};
 
+use super::labels::{self, Cell, Mapping};
 use super::table::{self, ColumnNames, Row};
 use crate::Failure;
 use crate::credential_files::unusable;
@@ -22,9 +24,9 @@ use crate::grant::{self, Grant, Permission};
 use crate::hexadecimal::hexadecimal;
 
 /// Maximum size of the list. A larger file is rejected.
-const FILE_BYTES_MAX: u64 = 8 << 20;
+const FILE_BYTES_MAX: u64 = 32 << 20;
 /// Maximum number of devices in the list. A longer list is rejected.
-const ROWS_MAX: usize = 10_000;
+const ROWS_MAX: usize = LISTED_DEVICES_MAX as usize;
 /// The start of a token's label, which the device's name follows. A later run finds the device's token by its label.
 pub(super) const LABEL_PREFIX: &str = "import: ";
 /// Maximum length of a name, so that the label fits.
@@ -37,6 +39,14 @@ const COLUMNS: &[ColumnNames] = &[
     &["permissions", "permission", "permit"],
     &["validfor"],
 ];
+
+/// The rows of a file.
+pub(super) struct List {
+    pub(super) devices: Vec<Device>,
+    pub(super) mapping: Mapping,
+    /// Whether `device list --format csv` wrote the file. It then says nothing about credentials.
+    pub(super) is_export: bool,
+}
 
 /// One row of the list.
 pub(super) struct Device {
@@ -52,6 +62,7 @@ pub(super) struct Request {
     pub(super) public_key: Option<String>,
     pub(super) rights: Rights,
     pub(super) certificate_validity_ms: Option<u64>,
+    pub(super) labels: BTreeMap<String, Cell>,
 }
 
 impl Device {
@@ -65,7 +76,11 @@ impl Device {
 ///
 /// # Errors
 /// The file as a whole is unusable. An invalid row is not an error.
-pub(super) fn read(path: &Path, defaults: &Grant) -> Result<Vec<Device>, Failure> {
+pub(super) fn read(
+    path: &Path,
+    defaults: &Grant,
+    label_columns: &[String],
+) -> Result<List, Failure> {
     let table = if path == Path::new("-") {
         table::read(io::stdin(), FILE_BYTES_MAX, COLUMNS)
     } else {
@@ -73,21 +88,39 @@ pub(super) fn read(path: &Path, defaults: &Grant) -> Result<Vec<Device>, Failure
         table::read(file, FILE_BYTES_MAX, COLUMNS)
     };
     let table = table.map_err(|why| unusable(path, why))?;
-    match table.rows.len() {
-        0 => return Err(unusable(path, "it has no rows below the header")),
-        1..=ROWS_MAX => {}
-        _ => return Err(unusable(path, format!("it has more than {ROWS_MAX} rows; split it"))),
+    let position =
+        |heading: &str| table.header.iter().position(|one| one.eq_ignore_ascii_case(heading));
+    let endpoint_ids = position("endpoint_id").filter(|_| position("outstanding").is_some());
+    let is_export = endpoint_ids.is_some();
+    // An export also has the devices that aren't in the inventory.
+    let rows_max = if is_export { 10 * ROWS_MAX } else { ROWS_MAX };
+    if table.rows.is_empty() {
+        return Err(unusable(path, "it has no rows below the header"));
     }
-    if !table.ignored.is_empty() {
+    if table.rows.len() > rows_max {
+        return Err(unusable(path, format!("it has more than {rows_max} rows; split it")));
+    }
+    let mapping = Mapping::new(&table.header, label_columns).map_err(|why| unusable(path, why))?;
+    let ignored: Vec<_> = table.ignored.iter().filter(|heading| !mapping.has(heading)).collect();
+    if !ignored.is_empty() && !is_export {
+        let hint = if ignored.iter().any(|heading| parse_name(heading).is_ok()) {
+            ", and --label COLUMN keeps another as a label"
+        } else {
+            ""
+        };
         eprintln!(
-            "note: ignoring the columns {:?}; the known columns are name, public_key, tier, permissions and valid_for",
-            table.ignored
+            "note: ignoring the columns {ignored:?}; the known columns are name, public_key, tier, permissions and valid_for{hint}"
         );
     }
     let mut first_lines = HashMap::new();
     let devices = table.rows.iter().map(|row| {
-        let name = row.cell("name").to_owned();
-        let request = request(row, defaults).and_then(|request| {
+        let name = match (endpoint_ids, row.cell("name")) {
+            (Some(position), "") => labels::unescaped(row.cell_at(position)),
+            (Some(_), name) => labels::unescaped(name),
+            (None, name) => name.to_owned(),
+        };
+        let request = request(row, &name, defaults).and_then(|mut request| {
+            request.labels = mapping.read(row, is_export)?;
             let key = request.public_key.clone().map(|key| ("public key", key));
             for (what, value) in [("name", name.clone())].into_iter().chain(key) {
                 let first = *first_lines.entry((what, value)).or_insert(row.line);
@@ -99,15 +132,15 @@ pub(super) fn read(path: &Path, defaults: &Grant) -> Result<Vec<Device>, Failure
         });
         Device { line: row.line, name, request }
     });
-    Ok(devices.collect())
+    Ok(List { devices: devices.collect(), mapping, is_export })
 }
 
-fn request(row: &Row, defaults: &Grant) -> Result<Request, String> {
+fn request(row: &Row, name: &str, defaults: &Grant) -> Result<Request, String> {
     if row.is_too_long {
         let why = "the row has more cells than the header; quote cells that contain the separator";
         return Err(why.to_owned());
     }
-    check_name(row.cell("name"))?;
+    check_name(name)?;
     let cell = |column| Some(row.cell(column)).filter(|cell| !cell.is_empty());
     let tier = cell("tier").map(|text| {
         let word = text.to_lowercase();
@@ -127,6 +160,7 @@ fn request(row: &Row, defaults: &Grant) -> Result<Request, String> {
             permissions: permissions.unwrap_or_else(|| defaults.permission_bits()),
         },
         certificate_validity_ms: validity.transpose()?.or(defaults.valid_for),
+        labels: BTreeMap::new(),
     };
     if request.public_key.is_none() && request.certificate_validity_ms == Some(0) {
         return Err("valid_for can be 0 only in a row that has a public key".to_owned());

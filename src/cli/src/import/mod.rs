@@ -1,4 +1,4 @@
-//! `enrollment import`: creates a single-use token or a certificate for each device in a CSV file.
+//! `enrollment import`: lists and labels each device in a CSV file, and creates a single-use token or a certificate for it.
 //!
 //! ```text
 //!   list ──► devices ──► plan ──► one request per row ──► results file
@@ -10,24 +10,30 @@
 //! If a later run finds an unused token for a pending row, nobody has its secret, and the run replaces it.
 
 mod devices;
+mod inventory;
+mod labels;
 mod plan;
 mod results;
 mod table;
 
+use std::collections::HashMap;
 use std::path::PathBuf;
 
 use clap::Args;
-use peat_gateway_api_types::{CertificateBody, CertificateView, QuotaUse, TokenBody};
+use peat_gateway_api_types::{CertificateBody, CertificateView, DeviceLabels, QuotaUse, TokenBody};
 use peat_gateway_client::{Client, Error, requests};
 use peat_gateway_config::path_argument;
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::ids::PublicKey;
 use serde_json::{Value, json};
 
+use crate::device_labels::label_text;
 use crate::grant::Grant;
 use crate::leading::FormationArgument;
-use crate::output::Column;
+use crate::output::{Column, Format};
 use crate::{Context, Exit, Failure, amount, durations};
 use devices::{Device, Request};
+use inventory::Inventory;
 use plan::{Action, Planner};
 use results::{Credential, Entry, PENDING, Results};
 
@@ -38,6 +44,8 @@ const ERROR: &str = "error";
 
 const COLUMNS: &[Column] =
     &[("LINE", "/line"), ("DEVICE", "/name"), ("STATUS", "/status"), ("DETAIL", "/detail")];
+/// Follows the others if any label changes.
+const LABELS_COLUMN: Column = ("CHANGED LABELS", "/labels");
 
 #[derive(Args, Debug)]
 pub(crate) struct DeviceFile {
@@ -52,9 +60,13 @@ pub(crate) struct DeviceFile {
 pub(crate) struct Arguments {
     #[command(flatten)]
     pub(crate) target: FormationArgument<DeviceFile>,
-    /// CSV file that receives each device's secret token and join string; pass the same file to resume
-    #[arg(long, value_name = "FILE", value_parser = path_argument(), required_unless_present = "dry_run")]
+    /// CSV file that receives each device's secret token and join string; pass the same file to resume. Without it,
+    /// the devices are only listed and labeled
+    #[arg(long, value_name = "FILE", value_parser = path_argument())]
     results: Option<PathBuf>,
+    /// Keep these columns as labels, such as `callsign,team` or `Owning unit=team`; an empty cell removes the label
+    #[arg(long = "label", visible_alias = "labels", value_name = "COLUMN", value_delimiter = ',')]
+    labels: Vec<String>,
     /// Check the rows and show what would be done, without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -79,16 +91,40 @@ pub(crate) async fn run(
     formation: &str,
     arguments: Arguments,
 ) -> Result<(), Failure> {
-    let devices = devices::read(&arguments.target.operands.file, &arguments.grant)?;
+    let list = devices::read(&arguments.target.operands.file, &arguments.grant, &arguments.labels)?;
     let mut results = Results::open(arguments.results.as_deref(), org, formation)?;
+    let inventory = Inventory::fetch(&context.client, org, formation).await?;
     let mut planner = Planner::fetch(&context.client, org, formation, arguments.replace).await?;
-    let steps: Vec<(&Device, Action<'_>)> =
-        devices.iter().map(|one| (one, planner.plan(one, results.get(&one.name)))).collect();
+    planner.accepts_any_token = list.is_export || arguments.results.is_none();
+    let creates_credentials = arguments.results.is_some() || arguments.dry_run;
+    let mut steps: Vec<(&Device, Action<'_>)> = Vec::new();
+    for device in &list.devices {
+        // An exported device that is in the formation needs no credential, and one without a node ID can't get one.
+        let is_member =
+            inventory.has_key(&device.name) || PublicKey::from_hex(&device.name).is_some();
+        let action = if list.is_export && is_member && device.request.is_ok() && !arguments.replace
+        {
+            Action::Skip("unchanged", String::new())
+        } else {
+            planner.plan(device, results.get(&device.name))
+        };
+        let needs_credential =
+            matches!(action, Action::CreateToken { .. } | Action::IssueCertificate(_));
+        let listed =
+            || Action::Skip("listed", "pass --results to create its credential".to_owned());
+        steps.push((
+            device,
+            if needs_credential && !creates_credentials { listed() } else { action },
+        ));
+    }
+    let updates: Vec<_> =
+        steps.iter().filter_map(|(device, action)| inventory.plan(device, action)).collect();
     let warning = quota_warning(&context.client, org, formation, planner.newcomers()).await;
+    list.mapping.lines().for_each(|line| eprintln!("note: {line}"));
     // An invalid row may mean that the columns are misaligned, so the valid rows aren't trusted either.
     if arguments.dry_run || steps.iter().any(|(_, action)| matches!(action, Action::Invalid(_))) {
         let rows = steps.iter().map(|(device, action)| (*device, preview(action)));
-        return match report(context, &arguments, rows, warning.as_deref())? {
+        return match report(context, &arguments, rows, &updates, "planned", warning.as_deref())? {
             0 => Ok(()),
             errors => {
                 let why =
@@ -97,14 +133,26 @@ pub(crate) async fn run(
             }
         };
     }
+    match inventory::apply(&context.client, org, formation, &updates).await {
+        // Whoever may only enroll devices can still resume a list whose tokens predate the inventory.
+        Err(Error::Problem { status: 403, .. })
+            if creates_credentials && updates.iter().all(|update| update.labels.is_empty()) =>
+        {
+            eprintln!(
+                "warning: {} devices weren't listed, which requires formation:update",
+                updates.len()
+            );
+        }
+        applied => applied?,
+    }
     let expires_at = arguments.expires_in.map(|lifetime| unix_ms().saturating_add(lifetime));
     let importer = Importer { client: &context.client, org, formation, expires_at };
     let applied = importer.apply(&steps, &mut results).await;
-    let rows = devices.iter().filter_map(|device| {
+    let rows = list.devices.iter().filter_map(|device| {
         let entry = results.get(&device.name)?;
         Some((device, (entry.status.as_str(), entry.detail.as_str())))
     });
-    let errors = report(context, &arguments, rows, warning.as_deref())?;
+    let errors = report(context, &arguments, rows, &updates, "updated", warning.as_deref())?;
     applied.map_err(|failure| {
         let why = format!("the import stopped: {}; run it again to resume", failure.message());
         Failure::new(failure.exit(), why)
@@ -154,16 +202,32 @@ fn preview<'a>(action: &'a Action<'_>) -> (&'a str, &'a str) {
 }
 
 /// Prints the rows, and repeats their errors on stderr because the table truncates them. Returns the number of errors.
+/// `updated` is the status of a row of which only the inventory changes.
 fn report<'a>(
     context: &Context,
     arguments: &Arguments,
     rows: impl Iterator<Item = (&'a Device, (&'a str, &'a str))>,
+    updates: &[DeviceLabels],
+    updated: &str,
     warning: Option<&str>,
 ) -> Result<usize, Failure> {
     let mut table = Vec::new();
     let mut errors = Vec::new();
+    let changes: HashMap<_, _> =
+        updates.iter().map(|update| (&update.name, &update.labels)).collect();
     for (Device { line, name, .. }, (status, detail)) in rows {
-        table.push(json!({ "line": line, "name": name, "status": status, "detail": detail }));
+        let status =
+            if status == "unchanged" && changes.contains_key(name) { updated } else { status };
+        let mut row = json!({ "line": line, "name": name, "status": status, "detail": detail });
+        if let Some(labels) = changes.get(name).filter(|labels| !labels.is_empty()) {
+            let texts =
+                labels.iter().map(|(label, value)| (label, value.as_deref().unwrap_or_default()));
+            row["labels"] = match context.format {
+                Format::Json => json!(labels),
+                Format::Table => label_text(texts).into(),
+            };
+        }
+        table.push(row);
         if status == ERROR {
             errors.push(format!(
                 "{}:{line}: {name:?}: {detail}",
@@ -171,7 +235,11 @@ fn report<'a>(
             ));
         }
     }
-    context.print_rows(COLUMNS, &table)?;
+    if changes.values().all(|labels| labels.is_empty()) {
+        context.print_rows(COLUMNS, &table)?;
+    } else {
+        context.print_rows_in_full(&[COLUMNS, &[LABELS_COLUMN]].concat(), &table)?;
+    }
     errors.iter().for_each(|error| eprintln!("{error}"));
     if let Some(warning) = warning {
         eprintln!("warning: {warning}");
@@ -279,6 +347,7 @@ impl Importer<'_> {
         let body = TokenBody {
             app_id: self.formation.to_owned(),
             label: device.label(),
+            node_id: Some(device.name.clone()),
             max_uses: Some(1),
             // Devices may be switched on long after their list was imported.
             expires_at: Some(expires_at.unwrap_or(0)),

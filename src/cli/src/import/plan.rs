@@ -47,6 +47,8 @@ pub(super) struct Planner {
     /// With `replace`, the devices that haven't connected since a rotation ended their credentials.
     locked_out: HashSet<String>,
     replace: bool,
+    /// Whether an unused token is left alone even if it isn't in the results file, or has other settings.
+    pub(super) accepts_any_token: bool,
     now: u64,
 }
 
@@ -92,6 +94,7 @@ impl Planner {
                 HashSet::new()
             },
             replace,
+            accepts_any_token: false,
             now,
         })
     }
@@ -187,6 +190,9 @@ impl Planner {
             // Any other token may already be on its way to the device, so only the user can decide to replace it.
             let was_interrupted = earlier.is_some_and(|entry| entry.status == PENDING);
             if !was_interrupted && !self.replace {
+                if self.accepts_any_token {
+                    return Action::Skip("unchanged", String::new());
+                }
                 let id = &token.token_id;
                 return Action::Conflict(if is_saved(token) {
                     format!("token {id} has other settings; pass --replace to replace it")

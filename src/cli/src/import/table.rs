@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::io::{self, Read};
+use std::sync::Arc;
 
 use peat_gateway_host::saved_text::{decode, trim, unquoted};
 
@@ -40,6 +41,8 @@ pub(super) type ColumnNames = &'static [&'static str];
 pub(super) struct Table {
     /// The rows that aren't empty.
     pub(super) rows: Vec<Row>,
+    /// All headings.
+    pub(super) header: Vec<String>,
     /// The headings that name no known column.
     pub(super) ignored: Vec<String>,
 }
@@ -51,13 +54,20 @@ pub(super) struct Row {
     pub(super) line: u64,
     /// Whether the row has content to the right of the last heading.
     pub(super) is_too_long: bool,
-    cells: Vec<(&'static str, String)>,
+    /// The known column at each position.
+    columns: Arc<[Option<&'static str>]>,
+    cells: Vec<String>,
 }
 
 impl Row {
     /// Returns the trimmed cell of a column, which is empty if the file or the row doesn't have the column.
     pub(super) fn cell(&self, column: &str) -> &str {
-        self.cells.iter().find(|(name, _)| *name == column).map_or("", |(_, cell)| cell)
+        self.columns.iter().position(|name| *name == Some(column)).map_or("", |at| self.cell_at(at))
+    }
+
+    /// Returns the trimmed cell at a position of the header.
+    pub(super) fn cell_at(&self, position: usize) -> &str {
+        self.cells.get(position).map_or("", String::as_str)
     }
 }
 
@@ -78,7 +88,7 @@ pub(super) fn read(
         return Err(TableError::UnclosedQuote { line });
     }
     let header = records.remove(0).1;
-    let known: Vec<_> = header.iter().map(|heading| column_of(heading, columns)).collect();
+    let known: Arc<[_]> = header.iter().map(|heading| column_of(heading, columns)).collect();
     for (index, column) in known.iter().enumerate().filter(|(_, column)| column.is_some()) {
         if let Some(first) = known[..index].iter().position(|earlier| earlier == column) {
             let first = header[first].clone();
@@ -91,11 +101,12 @@ pub(super) fn read(
     let rows = records.into_iter().map(|(line, cells)| Row {
         line,
         is_too_long: cells.len() > header.len(),
-        cells: known.iter().zip(cells).filter_map(|(name, cell)| Some(((*name)?, cell))).collect(),
+        columns: known.clone(),
+        cells,
     });
-    let unknown = header.iter().zip(&known).filter(|(_, column)| column.is_none());
+    let unknown = header.iter().zip(known.iter()).filter(|(_, column)| column.is_none());
     let ignored = unknown.map(|(heading, _)| heading.clone()).collect();
-    Ok(Table { rows: rows.collect(), ignored })
+    Ok(Table { rows: rows.collect(), header, ignored })
 }
 
 /// Returns the file's text, with `\n` as the line ending.
@@ -156,7 +167,7 @@ fn records(text: &str, separator: u8) -> impl Iterator<Item = Record> {
 }
 
 /// Removes what surrounds a cell's value: whitespace, quotes after a space, and the `="007"` that keeps leading zeros.
-fn clean(cell: &str) -> String {
+pub(super) fn clean(cell: &str) -> String {
     if cell == END_MARKER {
         return cell.to_owned();
     }

@@ -14,6 +14,7 @@ use crate::devices::presence::{KnownPeer, known_peers};
 use crate::devices::reason::Reason;
 use crate::devices::roster::{Device, Roster};
 use crate::devices::rosters::Rosters;
+use crate::devices::selectors;
 use crate::formation_ref::FormationRef;
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply};
@@ -33,7 +34,7 @@ impl Links {
         Self { store, rosters }
     }
 
-    /// Lists the links to a formation's devices, ordered by endpoint ID, starting after `after`.
+    /// Lists the links to a formation's devices, or to those that a selector matches, ordered by endpoint ID, starting after `after`.
     ///
     /// # Errors
     /// `not_found`.
@@ -41,6 +42,7 @@ impl Links {
         &self,
         call: &Call,
         ids: (&str, &str),
+        selector: Option<&str>,
         after: Option<String>,
         limit: usize,
     ) -> Result<Reply<Page<LinkView>>, Error> {
@@ -50,14 +52,21 @@ impl Links {
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
         let formation = scope.formation(&snapshot)?;
-        let list = move |reader: &dyn Reader, roster: Roster| {
+        let selector = selectors::of_listing(call, org, app, selector)?;
+        let list = move |reader: &dyn Reader, mut roster: Roster| {
+            selector.iter().for_each(|selector| roster.retain(selector));
             let FormationRef { org, app, .. } = &scope;
             let settings = query::link_settings(reader, org, app)?;
             let by_link: BTreeMap<&str, &Device> = (roster.devices.iter())
                 .filter_map(|device| Some((device.peer.as_ref()?.peer_id.as_str(), device)))
                 .collect();
             let mut found = Vec::new();
-            for known in known_peers(reader, &scope, after, limit + 1, sees_names)? {
+            let read_max = if selector.is_some() { usize::MAX } else { limit + 1 };
+            let mut peers = known_peers(reader, &scope, after, read_max, sees_names)?;
+            peers.retain(|known| {
+                selector.is_none() || by_link.contains_key(known.peer.peer_id.as_str())
+            });
+            for known in peers.into_iter().take(limit + 1) {
                 let key = PublicKey::from_hex(&known.peer.peer_id);
                 let report = key.map(|key| query::link_report(reader, org, app, &key));
                 let mut link = view(known, report.transpose()?.unwrap_or_default(), &settings);

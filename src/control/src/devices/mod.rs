@@ -1,41 +1,43 @@
 //! Which devices are in contact, and which have gone silent. A device is one, whatever keys it has had. (ADR 0067, 0072)
 //!
 //! ```text
-//!   peers, certificates, heartbeats ──► Roster ──► monitor (leader) ──ReportPresence──► stored states, journal
+//!   inventory, peers, certificates  ──► Roster ──► monitor (leader) ──ReportPresence──► stored states, journal
 //!   names derived from the shared key ──┘  └─────► API, metrics and problems on every node read the stored states
 //! ```
 //!
 //! Only the leader decides a state, so all nodes agree, and a new leader starts from what the old one reported.
 
+mod changes;
 pub mod disconnections;
+mod for_sinks;
+mod inventory;
+mod labels;
 pub mod links;
 pub(crate) mod monitor;
 pub(crate) mod names;
+mod naming;
 pub(crate) mod passing;
 pub mod presence;
 pub mod reason;
 pub(crate) mod relays;
 pub mod roster;
 pub mod rosters;
+pub(crate) mod selectors;
 mod states;
 mod view;
 
 use std::sync::Arc;
 
-use peat_gateway_api_types::{
-    DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate, RelayView,
-};
-use peat_gateway_state::command::{ChangePresence, Command, PresenceChange};
-use peat_gateway_state::ids::{MeshNodeId, PublicKey};
-use peat_gateway_state::{Reader, query};
+use peat_gateway_api_types::{DeviceDetail, DevicePresenceView, FormationPresence, RelayView};
+use peat_gateway_state::Reader;
 
 use self::roster::Roster;
-use self::rosters::{ActiveRosters, Rosters};
+use self::rosters::{ActiveRosters, Rosters, Target};
 use self::view::Viewer;
 use crate::access::{Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
 use crate::store::Store;
-use crate::{Call, Error, Kind, Page, Reply, Snapshot};
+use crate::{Call, Error, Page, Reply, Snapshot};
 
 /// Reports on the presence of devices, and changes what is expected of them.
 #[derive(Clone)]
@@ -75,19 +77,27 @@ impl Devices {
         self.with_roster(call, org, app, 0, |_, roster| Ok(roster.summary())).await
     }
 
-    /// Lists a formation's devices, ordered by endpoint ID.
+    /// Lists a formation's devices, or those that a selector matches.
     pub async fn list(
         &self,
         call: &Call,
         ids: (&str, &str),
+        selector: Option<&str>,
     ) -> Result<Reply<Page<DevicePresenceView>>, Error> {
         let (org, app) = ids;
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
+        let selector = selectors::of_listing(call, org, app, selector)?;
         let list = move |reader: &dyn Reader, mut roster: Roster| {
             roster.add_relayed_contacts(&relays::contacts(reader, &roster)?, roster.now);
+            selector.iter().for_each(|selector| roster.retain(selector));
             let viewer = Viewer::new(reader, &roster, sees_names)?;
-            let items = roster.devices.iter().map(|device| viewer.presence(device));
-            Ok(Page { items: items.collect::<Result<_, _>>()?, more: false })
+            let enrolled = roster.devices.iter().map(|device| viewer.presence(device));
+            let mut items = enrolled.collect::<Result<Vec<_>, _>>()?;
+            // Such a device has nothing but its name and its labels.
+            if sees_names {
+                items.extend(roster.not_enrolled.into_iter().map(view::not_enrolled));
+            }
+            Ok(Page { items, more: false })
         };
         self.with_roster(call, org, app, 0, list).await
     }
@@ -112,108 +122,8 @@ impl Devices {
     ) -> Result<Reply<DeviceDetail>, Error> {
         let (org, app) = ids;
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
-        let key = self.rosters.key_of(call, &FormationRef::parse(org, app)?, device).await?;
-        self.detail(call, org, app, key, 0).await
-    }
-
-    /// Changes what is expected of all of a formation's devices.
-    pub async fn update_formation(
-        &self,
-        call: &Call,
-        formation: (&str, &str),
-        update: PresenceUpdate,
-    ) -> Result<Reply<FormationPresence>, Error> {
-        let (org, app) = formation;
-        let index = self.propose(call, org, app, None, update).await?;
-        self.with_roster(call, org, app, index, |_, roster| Ok(roster.summary())).await
-    }
-
-    /// Changes what is expected of one device.
-    pub async fn update_device(
-        &self,
-        call: &Call,
-        ids: (&str, &str),
-        device: &str,
-        update: PresenceUpdate,
-    ) -> Result<Reply<DeviceDetail>, Error> {
-        let (org, app) = ids;
-        authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
-        let key = self.rosters.key_of(call, &FormationRef::parse(org, app)?, device).await?;
-        match self.propose(call, org, app, Some(key), update).await {
-            Ok(index) => self.detail(call, org, app, key, index).await,
-            Err(mut error) => {
-                let is_heartbeat_only = move |_: &dyn Reader, roster: Roster| {
-                    Ok(roster
-                        .find(key)
-                        .is_some_and(|one| one.peer.is_none() && one.node_id.is_none()))
-                };
-                if error.kind == Kind::NotFound
-                    && self.with_roster(call, org, app, 0, is_heartbeat_only).await?.value
-                {
-                    error.detail = format!(
-                        "{device} is known only by its heartbeat, so it can't have settings of its own; \
-                         certify it first (`certificate certify`)"
-                    );
-                }
-                Err(error)
-            }
-        }
-    }
-
-    async fn propose(
-        &self,
-        call: &Call,
-        org: &str,
-        app: &str,
-        device: Option<PublicKey>,
-        update: PresenceUpdate,
-    ) -> Result<u64, Error> {
-        authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
-        let scope = FormationRef::parse(org, app)?;
-        let unless_zero = |ms: u64| (ms > 0).then_some(ms);
-        let collection = update.heartbeat_collection.map(|name| name.trim().to_owned());
-        let replaced = self.predecessor(call, &scope, update.replaces, device).await?;
-        let unlinked = self.predecessor(call, &scope, update.unlink, device).await?;
-        let succeed = match update.kept_documents {
-            Some(true) => PresenceChange::Rekey,
-            Some(false) | None => PresenceChange::Replace,
-        };
-        let changes = [
-            replaced.map(succeed),
-            unlinked.map(PresenceChange::Unlink),
-            update.interval_ms.map(|ms| PresenceChange::Interval(unless_zero(ms))),
-            update.mute_ms.map(|ms| PresenceChange::Mute(unless_zero(ms))),
-            update.retired.map(PresenceChange::Retire),
-            collection.map(|name| {
-                PresenceChange::HeartbeatCollection(Some(name).filter(|name| !name.is_empty()))
-            }),
-        ];
-        let keys: Vec<_> = [device, replaced, unlinked].into_iter().flatten().collect();
-        let derived_names = self.rosters.derived_names(&scope, &keys).await?;
-        let mut command = ChangePresence::new(
-            (scope.org, scope.app),
-            device,
-            changes.into_iter().flatten().collect(),
-        );
-        command.derived_names = derived_names;
-        Ok(self.store.propose(call, Command::ChangePresence(command)).await?.index)
-    }
-
-    /// Returns the key of a device's predecessor. One with the device's own node ID is the revoked holder of that ID.
-    async fn predecessor(
-        &self,
-        call: &Call,
-        scope: &FormationRef,
-        name: Option<String>,
-        device: Option<PublicKey>,
-    ) -> Result<Option<PublicKey>, Error> {
-        let Some(name) = name else { return Ok(None) };
-        let key = self.rosters.key_of(call, scope, &name).await?;
-        let Some(node) = MeshNodeId::parse(name.trim()).ok().filter(|_| Some(key) == device) else {
-            return Ok(Some(key));
-        };
-        let snapshot = self.store.read(call).await?;
-        Ok(query::revoked_key(snapshot.reader(), &scope.org, &scope.app, &node)?.or(Some(key)))
+        let target = self.rosters.find(call, &FormationRef::parse(org, app)?, device).await?;
+        self.detail(call, org, app, target, 0).await
     }
 
     async fn detail(
@@ -221,13 +131,24 @@ impl Devices {
         call: &Call,
         org: &str,
         app: &str,
-        key: PublicKey,
+        target: Target,
         index: u64,
     ) -> Result<Reply<DeviceDetail>, Error> {
         let may = |operation| call.caller.may(operation, Resource::Formation(org, app));
         let sees_names = may(Operation::ReadCertificate);
         let sees_documents = may(Operation::ReadDocument);
         let describe = move |reader: &dyn Reader, mut roster: Roster| {
+            let key = match target {
+                Target::Key(key) => key,
+                Target::NotEnrolled(name) => {
+                    let listed = roster.not_enrolled.into_iter().find(|one| one.name == name);
+                    let listed =
+                        listed.ok_or_else(|| Error::not_found("listed device", name.as_str()))?;
+                    let mut detail = DeviceDetail::default();
+                    detail.presence = view::not_enrolled(listed);
+                    return Ok(detail);
+                }
+            };
             if roster.find(key).is_some_and(|device| roster.is_known_only_by_relays(device)) {
                 roster.add_relayed_contacts(&relays::contacts(reader, &roster)?, roster.now);
             }

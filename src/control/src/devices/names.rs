@@ -1,7 +1,7 @@
 //! Finds the keys of devices that have a node ID but no certificate for it.
 //!
 //! ```text
-//!   heartbeat documents, static peers ──► node IDs ──(shared key, once per new ID)──► public keys ──► Roster
+//!   heartbeats, static peers, inventory ──► node IDs ──(shared key, once per new ID)──► public keys ──► Roster
 //! ```
 //!
 //! A connection reveals only a key, but peat-node derives that from the shared key and its node ID. Any holder of the
@@ -18,7 +18,7 @@ use peat_gateway_keys::Keyring;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_mesh::identity::endpoint_id;
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
-use peat_gateway_state::record::Formation;
+use peat_gateway_state::record::{Formation, MeshAccess};
 use peat_gateway_state::{ReadError, Reader, query};
 use tokio::time::{Instant, timeout};
 
@@ -48,7 +48,7 @@ pub(crate) struct Names {
 /// The names of several formations, by mesh ID.
 pub(crate) type NamesByMesh = HashMap<String, Arc<Names>>;
 
-/// The node IDs that a formation's heartbeats and static peers mention, except for the certified ones.
+/// The node IDs that a formation's heartbeats, static peers and inventory mention, except for the certified ones.
 struct Mentions {
     formation: Formation,
     secret_generation: u64,
@@ -211,6 +211,10 @@ impl Mentions {
             })?;
         }
         texts.extend(static_peer_ids(&formation).map(str::to_owned));
+        if formation.enrollment_settings().mesh_access == Some(MeshAccess::Secret) {
+            let listed = query::listed_devices(reader, org, app)?.into_iter();
+            texts.extend(listed.map(|device| device.name.to_string()));
+        }
         let mut node_ids = BTreeSet::new();
         for text in texts.iter().filter(|text| PublicKey::from_hex(text).is_none()) {
             if let Ok(node_id) = MeshNodeId::parse(text)

@@ -3,7 +3,7 @@
 //! Contact is expected of a key that is certified, named by a heartbeat, configured, or has stayed or returned. Presence
 //! and redialing both follow this rule.
 
-use peat_gateway_state::ids::{DocumentKey, PublicKey};
+use peat_gateway_state::ids::{DocumentKey, MeshNodeId, PublicKey};
 use peat_gateway_state::query::device_keys;
 use peat_gateway_state::record::{Formation, Peer};
 use peat_gateway_state::{ReadError, Reader, query};
@@ -76,7 +76,7 @@ fn has_heartbeat(
     Ok(query::document(reader, org, app, &heartbeat)?.is_some())
 }
 
-/// Whether an operator has made a key a static peer, given it an interval, or linked it to another key.
+/// Whether an operator has listed a key, made it a static peer, given it an interval, or linked it to another key.
 fn is_configured(
     reader: &dyn Reader,
     formation: &Formation,
@@ -86,6 +86,8 @@ fn is_configured(
     let app = &formation.app_id;
     let endpoint_id = key.to_string();
     Ok(static_peer_ids(formation).any(|id| id.eq_ignore_ascii_case(&endpoint_id))
+        || query::listed_device(reader, org, app, &MeshNodeId::from_trusted(&endpoint_id))?
+            .is_some()
         || query::device_presence(reader, (org, app), key)?.expectation.interval_ms.is_some()
         || device_keys(reader, org, app, key)?.len() > 1)
 }

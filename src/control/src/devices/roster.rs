@@ -1,21 +1,22 @@
 //! A formation's devices, and what is known about each.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use peat_gateway_api_types::SelectorView;
 use peat_gateway_state::ids::{DocumentKey, MeshNodeId, PublicKey};
-use peat_gateway_state::query::{
-    all_former_keys, current_key, former_keys, presence_after_removal,
-};
+use peat_gateway_state::query::{all_former_keys, presence_after_removal};
 use peat_gateway_state::record::{
-    DevicePresence, Document, Formation, FormationStatus, FormerKeys, KeyChange, LinkReport,
-    MeshAccess, Peer, PresenceSettings, PresenceState,
+    DevicePresence, Document, Expectation, Formation, FormationStatus, FormerKeys, KeyChange,
+    Labels, LinkReport, ListedDevice, MeshAccess, Peer, PresenceSettings, PresenceState,
 };
 use peat_gateway_state::{ReadError, Reader, query};
 
+use super::labels::Inventory;
 use super::names::Names;
+use super::naming::Naming;
 use super::passing::{is_passing, known_outstanding};
 
-/// The devices that have been connected, or have a valid certificate or a heartbeat, except for the revoked ones.
+/// The devices that are listed, have been connected, or have a valid certificate or a heartbeat, except for the revoked ones.
 #[non_exhaustive]
 pub struct Roster {
     /// The formation.
@@ -24,6 +25,10 @@ pub struct Roster {
     pub settings: PresenceSettings,
     /// Ordered by key.
     pub devices: Vec<Device>,
+    /// The listed devices that have no key yet, ordered by name.
+    pub not_enrolled: Vec<ListedDevice>,
+    /// The stored selectors that are in effect.
+    pub(super) selectors: Vec<SelectorView>,
     /// The devices that no longer belong to the formation, until the leader has reported that.
     pub(super) departed: BTreeMap<PublicKey, DevicePresence>,
     /// Whether the keys of all node IDs could be derived.
@@ -42,6 +47,12 @@ pub struct Device {
     pub node_id: Option<MeshNodeId>,
     /// Unix time in ms of its last connection or heartbeat.
     pub last_contact: Option<u64>,
+    /// What operators say about it.
+    pub labels: Labels,
+    /// The names under which it is in the inventory.
+    pub(super) listed_as: Vec<MeshNodeId>,
+    /// What the stored selectors that match it expect.
+    pub(super) selected: Expectation,
     /// The node ID from which its key is derived, if that has no certificate.
     pub(super) derived_name: Option<MeshNodeId>,
     pub(super) exemption: Option<Exemption>,
@@ -53,6 +64,7 @@ pub struct Device {
     pub(super) peer: Option<Peer>,
     pub(super) connected_since: Option<u64>,
     pub(super) certified_at: Option<u64>,
+    pub(super) has_valid_certificate: bool,
     /// Unix time in ms at which its certificate expired, unless the formation admits it anyway.
     pub(super) locked_out_at: Option<u64>,
     /// Unix time in ms of its last contact through another device.
@@ -96,6 +108,10 @@ impl Device {
             peer,
             connected_since,
             certified_at,
+            has_valid_certificate: false,
+            labels: Labels::new(),
+            listed_as: Vec::new(),
+            selected: Expectation::default(),
             derived_name: None,
             exemption: None,
             left_outstanding: 0,
@@ -123,7 +139,7 @@ impl Device {
     }
 
     /// Returns a value that is greater for a more recent connection.
-    fn recency(&self) -> impl Ord + use<> {
+    pub(super) fn recency(&self) -> impl Ord + use<> {
         (self.connected_since, self.peer.as_ref().map(|peer| peer.last_seen))
     }
 
@@ -206,6 +222,8 @@ impl Roster {
         let settings = query::presence_settings(reader, org, app)?;
         let mut departed = query::device_presences(reader, org, app)?;
         let epoch = query::epoch(reader)?.filter(|_| formation.status == FormationStatus::Active);
+        let inventory = query::listed_devices(reader, org, app)?.into_iter();
+        let inventory: Inventory = inventory.map(|one| (one.name.clone(), one)).collect();
         let mut devices = BTreeMap::new();
         for peer in query::peers(reader, org, app)? {
             let Some(key) = PublicKey::from_hex(&peer.peer_id) else { continue };
@@ -225,15 +243,22 @@ impl Roster {
             let was_seen = departed.get(&key).is_some_and(|stored| stored.last_contact.is_some());
             if certificate.revoked_at.is_some() || certificate.node_id.as_str() == gateway {
                 devices.remove(&key);
-            } else if certificate.is_valid_at(now) || was_seen || devices.contains_key(&key) {
+            } else if certificate.is_valid_at(now)
+                || was_seen
+                || devices.contains_key(&key)
+                || inventory.contains_key(&certificate.node_id)
+            {
                 let device = devices.entry(key).or_insert_with(|| Device::new(key));
+                device.has_valid_certificate = certificate.is_valid_at(now);
                 let is_locked_out = certificate.is_expired_at(now) && !admits_expired;
                 device.locked_out_at = is_locked_out.then_some(certificate.expires_at);
                 device.node_id = Some(certificate.node_id);
                 device.certified_at = Some(certificate.issued_at);
             }
         }
+        let mut linked = BTreeSet::new();
         for (key, former) in all_former_keys(reader, org, app)? {
+            linked.extend(former.0.iter().map(|one| one.key));
             let mut others: Vec<_> =
                 former.0.iter().filter_map(|one| devices.remove(&one.key)).collect();
             // Revoking the current key ends the device, but an earlier key that is still valid must stay visible.
@@ -251,8 +276,14 @@ impl Roster {
                 others.into_iter().for_each(|other| device.absorb(other));
             }
         }
-        let naming =
-            Naming { reader, formation: &formation, settings: &settings, stored: &departed };
+        let naming = Naming {
+            reader,
+            formation: &formation,
+            settings: &settings,
+            stored: &departed,
+            inventory: &inventory,
+            linked,
+        };
         for (name, keys) in names.keys.iter().filter(|(name, _)| name.as_str() != gateway) {
             naming.assign(name, keys, &mut devices)?;
         }
@@ -288,7 +319,19 @@ impl Roster {
             }
         }
         let has_all_names = names.is_complete;
-        Ok(Self { formation, settings, devices: listed, departed: unreported, has_all_names, now })
+        let mut roster = Self {
+            formation,
+            settings,
+            devices: listed,
+            not_enrolled: Vec::new(),
+            selectors: Vec::new(),
+            departed: unreported,
+            has_all_names,
+            now,
+        };
+        roster.add_inventory(reader, inventory, names)?;
+        roster.apply_selectors();
+        Ok(roster)
     }
 
     /// Whether a device's absence can be a problem.
@@ -344,64 +387,8 @@ impl Roster {
     }
 }
 
-/// Gives derived node IDs to a formation's devices.
-struct Naming<'n> {
-    reader: &'n dyn Reader,
-    formation: &'n Formation,
-    settings: &'n PresenceSettings,
-    stored: &'n BTreeMap<PublicKey, DevicePresence>,
-}
-
-impl Naming<'_> {
-    /// Names the device that last connected with one of a node ID's keys. If none has, the heartbeat adds a device.
-    fn assign(
-        &self,
-        name: &MeshNodeId,
-        keys: &[PublicKey],
-        devices: &mut BTreeMap<PublicKey, Device>,
-    ) -> Result<(), ReadError> {
-        let org = &self.formation.org_id;
-        let app = &self.formation.app_id;
-        let mut owners = Vec::new();
-        let mut has_left = false;
-        for key in keys {
-            let owner = current_key(self.reader, org, app, key)?;
-            let is_replaced = owner != *key
-                && !former_keys(self.reader, org, app, &owner)?.has_kept_documents(*key);
-            if is_replaced || query::revocation(self.reader, org, app, &owner)?.is_some() {
-                has_left = true;
-            } else if devices.contains_key(&owner) && !owners.contains(&owner) {
-                owners.push(owner);
-            }
-        }
-        owners.sort_by_key(|owner| devices.get(owner).map(Device::recency));
-        let owner = match (owners.pop(), keys.first()) {
-            (Some(owner), _) => owner,
-            (None, Some(key)) if !has_left && self.has_heartbeat(name, key)? => *key,
-            (None, _) => return Ok(()),
-        };
-        let device = devices.entry(owner).or_insert_with(|| Device::new(owner));
-        // The name of the current key takes precedence over that of a former one.
-        if device.derived_name.is_none() || keys.contains(&owner) {
-            device.derived_name = Some(name.clone());
-        }
-        for other in owners {
-            if let Some(former) = devices.get_mut(&other).filter(|one| one.node_id.is_none()) {
-                former.exemption = Some(Exemption::FormerKey);
-            }
-        }
-        Ok(())
-    }
-
-    /// A device whose heartbeat expires while it is silent must stay silent, so a deleted one counts if it was seen.
-    fn has_heartbeat(&self, name: &MeshNodeId, key: &PublicKey) -> Result<bool, ReadError> {
-        let Some(collection) = &self.settings.heartbeat_collection else { return Ok(false) };
-        let head = heartbeat(self.reader, self.formation, collection, name.as_str())?;
-        Ok(head.is_some_and(|head| !head.deleted || self.stored.contains_key(key)))
-    }
-}
-
-fn heartbeat(
+/// Returns the head record of a heartbeat document.
+pub(super) fn heartbeat(
     reader: &dyn Reader,
     formation: &Formation,
     collection: &str,

@@ -1,18 +1,20 @@
 //! Reads rosters together with the names that only the shared key reveals.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::ids::{MeshNodeId, PublicKey};
+use peat_gateway_state::ids::{InvalidId, MeshNodeId, PublicKey};
 use peat_gateway_state::record::Formation;
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::names::{NameCache, NamesByMesh};
 use super::roster::Roster;
+use super::selectors;
 use crate::access::{Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
 use crate::store::Store;
-use crate::{Call, Error, Reply, Snapshot};
+use crate::{Call, Error, Kind, Reply, Snapshot};
 
 /// Reads the rosters of formations. Cheap to clone.
 #[derive(Clone)]
@@ -27,6 +29,15 @@ pub(crate) struct Rosters {
 pub struct ActiveRosters {
     gateway: Arc<str>,
     names: NamesByMesh,
+}
+
+/// The device that a request names.
+#[derive(Clone, Debug)]
+pub(super) enum Target {
+    /// One of its keys.
+    Key(PublicKey),
+    /// The name of a listed device that has no key yet.
+    NotEnrolled(MeshNodeId),
 }
 
 impl ActiveRosters {
@@ -97,24 +108,80 @@ impl Rosters {
         scope: &FormationRef,
         device: &str,
     ) -> Result<PublicKey, Error> {
-        let device = device.trim();
-        if let Some(key) = PublicKey::from_hex(&device.to_ascii_lowercase()) {
-            return Ok(key);
+        match self.find(call, scope, device).await? {
+            Target::Key(key) => Ok(key),
+            Target::NotEnrolled(name) => Err(not_enrolled(&name)),
         }
+    }
+
+    /// Returns the device with this node ID or endpoint ID.
+    pub(super) async fn find(
+        &self,
+        call: &Call,
+        scope: &FormationRef,
+        device: &str,
+    ) -> Result<Target, Error> {
+        let device = device.trim();
+        let key = PublicKey::from_hex(&device.to_ascii_lowercase());
         let FormationRef { org, app, .. } = scope;
         let resource = Resource::Formation(org.as_str(), app.as_str());
+        if let Some(key) = key.filter(|_| !call.caller.may(Operation::ReadCertificate, resource)) {
+            return Ok(Target::Key(key));
+        }
         authorize(&call.caller, Operation::ReadCertificate, resource)?;
         let snapshot = self.store.read(call).await?;
         let formation = scope.formation(&snapshot)?;
         let missing = || Error::not_found("device with the node ID or endpoint ID", device);
-        let node_id = MeshNodeId::parse(device).map_err(|_| missing())?;
-        if let Some(certificate) = query::certificate(snapshot.reader(), org, app, &node_id)? {
-            return Ok(certificate.subject);
+        let name = inventory_name(device).map_err(|_| missing())?;
+        let certificate = query::certificate(snapshot.reader(), org, app, &name)?;
+        let certificate = certificate.filter(|_| key.is_none());
+        let known = key.or_else(|| certificate.as_ref().map(|one| one.subject)).map(Target::Key);
+        let is_certified = certificate.is_some_and(|one| one.revoked_at.is_none());
+        let is_listed = query::listed_device(snapshot.reader(), org, app, &name)?.is_some();
+        if let Some(known) = known.clone().filter(|_| is_certified || !is_listed) {
+            return Ok(known);
         }
         let find = move |_: &dyn Reader, roster: Roster| {
-            let mut devices = roster.devices.iter();
-            Ok(devices.find(|one| one.derived_name.as_ref() == Some(&node_id)).map(|one| one.key))
+            if roster.not_enrolled.iter().any(|one| one.name == name) {
+                return Ok(Some(Target::NotEnrolled(name)));
+            }
+            let named = roster.devices.iter().find(|one| one.derived_name.as_ref() == Some(&name));
+            Ok(named.map(|one| Target::Key(one.key)))
         };
-        self.read(snapshot, formation, find).await?.value.ok_or_else(missing)
+        self.read(snapshot, formation, find).await?.value.or(known).ok_or_else(missing)
     }
+
+    /// Returns the IDs by which the key of a document can name the devices that a selector matches; `None` without one.
+    pub(crate) async fn selected_ids(
+        &self,
+        call: &Call,
+        scope: &FormationRef,
+        selector: Option<&str>,
+    ) -> Result<Option<BTreeSet<String>>, Error> {
+        let selector =
+            selectors::of_listing(call, scope.org.as_str(), scope.app.as_str(), selector)?;
+        let Some(selector) = selector else { return Ok(None) };
+        let snapshot = self.store.read(call).await?;
+        let formation = scope.formation(&snapshot)?;
+        let select = move |_: &dyn Reader, mut roster: Roster| {
+            roster.retain(&selector);
+            Ok(Some(roster.ids()))
+        };
+        Ok(self.read(snapshot, formation, select).await?.value)
+    }
+}
+
+/// Returns the name under which the inventory has a node ID or an endpoint ID.
+pub(super) fn inventory_name(text: &str) -> Result<MeshNodeId, InvalidId> {
+    let lowercase = text.to_ascii_lowercase();
+    MeshNodeId::parse(if PublicKey::from_hex(&lowercase).is_some() { &lowercase } else { text })
+}
+
+/// Returns the error for a request that needs a device's key.
+pub(super) fn not_enrolled(name: &MeshNodeId) -> Error {
+    let detail = format!(
+        "{name} is listed, but hasn't enrolled yet; until then, it can only be labeled, or get an interval or be \
+         muted through a selector"
+    );
+    Error::new(Kind::NotFound, "not_found", detail)
 }

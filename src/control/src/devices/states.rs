@@ -28,6 +28,15 @@ impl Roster {
         }
     }
 
+    /// Returns the Unix time in ms at which a device entered its state, unless it was never seen.
+    pub(super) fn since(&self, device: &Device) -> Option<u64> {
+        match self.state(device) {
+            PresenceState::NeverSeen => None,
+            state if device.stored.state == Some(state) => Some(device.stored.since),
+            _ => device.connected_since.or(device.last_contact),
+        }
+    }
+
     /// Whether a device's heartbeat is overdue, if it can have been sent only since a Unix time in ms.
     pub(super) fn misses_heartbeat(&self, device: &Device, since: u64) -> bool {
         let Some(interval_ms) = self.expectation(device).interval_ms else { return false };
@@ -86,7 +95,8 @@ impl Roster {
     /// Returns what applies to a device. It isn't muted unless that lasts beyond now, and has no interval unless
     /// contact is expected of it.
     pub fn expectation(&self, device: &Device) -> Expectation {
-        let mut expectation = device.stored.expectation.within(self.settings.expectation);
+        let mut expectation =
+            device.stored.expectation.within(device.selected).within(self.settings.expectation);
         expectation.muted_until.take_if(|until| *until <= self.now);
         expectation.interval_ms.take_if(|_| !self.expects_contact(device));
         expectation
@@ -108,6 +118,11 @@ impl Roster {
         summary.muted_until =
             self.settings.expectation.muted_until.filter(|until| *until > self.now);
         summary.heartbeat_collection.clone_from(&self.settings.heartbeat_collection);
+        summary.not_enrolled = self.not_enrolled.len() as u64;
+        summary.selectors.clone_from(&self.selectors);
+        let intervals =
+            self.selectors.iter().filter_map(|one| Some((one.selector.clone(), one.interval_ms?)));
+        summary.selector_intervals_ms = intervals.collect();
         for device in &self.devices {
             let state = self.state(device);
             let expectation = self.expectation(device);
@@ -164,9 +179,17 @@ mod tests {
             changed: None,
             shared_port: None,
         };
-        let (settings, devices, departed) = Default::default();
-        let mut roster =
-            Roster { formation, settings, devices, departed, has_all_names: true, now: 0 };
+        let (settings, devices, not_enrolled, selectors, departed) = Default::default();
+        let mut roster = Roster {
+            formation,
+            settings,
+            devices,
+            not_enrolled,
+            selectors,
+            departed,
+            has_all_names: true,
+            now: 0,
+        };
         roster.settings.expectation.interval_ms = Some(10_000);
         let (peer_id, addresses, dialect, documents_behind, link, uncertified) = Default::default();
         let last_seen = last_seen * 1000;

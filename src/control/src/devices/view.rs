@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_api_types::{ContactHourView, DeviceDetail, DeviceKeyView, DevicePresenceView};
+use peat_gateway_api_types::{
+    ContactHourView, DeviceDetail, DeviceKeyView, DevicePresenceView, NOT_ENROLLED,
+};
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
-use peat_gateway_state::record::{ContactHour, LinkSettings, PresenceState};
+use peat_gateway_state::record::{ContactHour, LinkReport, LinkSettings, ListedDevice};
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::roster::{Device, Roster};
@@ -45,22 +47,22 @@ impl<'v> Viewer<'v> {
         let reason = self.roster.reason(device);
         view.reason = reason.map(|reason| reason.word().to_owned());
         view.explanation = reason.map(|reason| reason.to_string());
-        view.since = match device.stored.state {
-            _ if state == PresenceState::NeverSeen => None,
-            Some(stored) if stored == state => Some(device.stored.since),
-            _ => device.connected_since.or(device.last_contact),
-        };
+        view.since = self.roster.since(device);
+        view.listed = !device.listed_as.is_empty();
+        if self.sees_certificates {
+            view.labels.clone_from(&device.labels);
+        }
         view.last_contact = device.last_contact;
         view.interval_ms = expectation.interval_ms;
         view.muted_until = expectation.muted_until;
         view.has_own_interval = device.stored.expectation.interval_ms.is_some();
         view.retired = device.stored.is_retired;
+        let report = self.roster.link_report(self.reader, device)?;
         for key in device.keys() {
-            let (key, outstanding) = self.key(device, key)?;
+            let (key, outstanding) = self.key(device, key, &report)?;
             view.keys.push(key);
             view.outstanding += outstanding;
         }
-        let report = self.roster.link_report(self.reader, device)?;
         view.round_trip_ms = report.round_trip_ms;
         view.excess_traffic_since =
             report.excess_since.filter(|_| device.connected_since.is_some());
@@ -69,20 +71,34 @@ impl<'v> Viewer<'v> {
     }
 
     /// Describes one key, and returns the documents that the gateway still waits for under it.
-    fn key(&self, device: &Device, key: PublicKey) -> Result<(DeviceKeyView, u64), ReadError> {
+    fn key(
+        &self,
+        device: &Device,
+        key: PublicKey,
+        latest: &LinkReport,
+    ) -> Result<(DeviceKeyView, u64), ReadError> {
         let (org, app) = self.formation;
         let mut view = DeviceKeyView::default();
         view.endpoint_id = key.to_string();
         let former = device.former.path(key).next();
         view.change = former.map(|former| former.change.word().to_owned());
         view.changed_at = former.map(|former| former.changed_at);
-        let peer = query::peer(self.reader, org, app, &view.endpoint_id)?;
+        // The roster has already read all about a device's only key, which spares a large fleet five lookups per device.
+        let is_only_key = device.former.0.is_empty();
+        let (peer, abandoned) = if is_only_key {
+            (device.peer.clone(), latest.undelivered)
+        } else {
+            let report = query::link_report(self.reader, org, app, &key)?;
+            (query::peer(self.reader, org, app, &view.endpoint_id)?, report.undelivered)
+        };
         view.connected = peer.as_ref().is_some_and(|peer| self.links.since(peer).is_some());
         view.last_seen = peer.as_ref().map(|peer| peer.last_seen);
         let outstanding = peer.and_then(|peer| peer.documents_behind).unwrap_or(0);
-        let abandoned = query::link_report(self.reader, org, app, &key)?.undelivered;
         view.undelivered = outstanding.max(abandoned.unwrap_or(0));
-        if self.sees_certificates {
+        if self.sees_certificates && is_only_key && device.has_valid_certificate {
+            view.node_id = device.node_id.as_ref().map(ToString::to_string);
+            view.certificate = Some("valid".to_owned());
+        } else if self.sees_certificates {
             self.add_certificate(&key, &mut view)?;
         }
         Ok((view, outstanding))
@@ -136,6 +152,17 @@ impl<'v> Viewer<'v> {
         }
         Ok(detail)
     }
+}
+
+/// Describes a device that is only listed.
+pub(super) fn not_enrolled(device: ListedDevice) -> DevicePresenceView {
+    let mut view = DevicePresenceView::default();
+    view.node_id = Some(device.name.to_string());
+    view.known_ids = vec![device.name.to_string()];
+    view.state = NOT_ENROLLED.to_owned();
+    view.listed = true;
+    view.labels = device.labels;
+    view
 }
 
 fn add(sum: &mut ContactHour, other: &ContactHour) {

@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 use super::attempts::DeviceRequest;
 use super::authority::{BACKDATED_MS, CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof};
-use super::tokens::{token_rejected, usable_token};
+use super::tokens::{check_node_id, token_rejected, usable_token};
 use super::{
     Applicant, Enrollment, Evidence, FormationRef, attestation, check_new_name, node_id, validity,
 };
@@ -418,6 +418,7 @@ fn plan(
         }
         (_, Some(presented)) => {
             let token = usable_token(snapshot, scope, presented, now)?;
+            check_node_id(&token, node)?;
             let validity_ms = token.certificate_validity_ms.unwrap_or(validity_ms);
             let EnrollmentToken { token_id, secret_hash, tier, permissions, .. } = token;
             let entitlement = Entitlement::Token { token_id, secret_hash };
@@ -451,6 +452,7 @@ fn presents_other_terms(
             _ => token.created_at > own.issued_at.saturating_add(BACKDATED_MS),
         };
         is_new
+            && token.is_for(&own.node_id)
             && formation.enrollment_policy != EnrollmentPolicy::Strict
             && (token.tier, token.permissions) != (own.tier, own.permissions)
     })

@@ -104,6 +104,13 @@ fn check_new_name(node: &MeshNodeId) -> Result<(), Error> {
     Err(Error::field("invalid_node_id", "/node_id", why))
 }
 
+/// Validates a node ID that an operator has chosen for a device that may not exist yet.
+pub(crate) fn new_node_id(text: &str) -> Result<MeshNodeId, Error> {
+    let node = node_id(text)?;
+    check_new_name(&node)?;
+    Ok(node)
+}
+
 fn tier_on_wire(tier: Tier) -> wire::Tier {
     match tier {
         Tier::Enterprise => wire::Tier::Enterprise,

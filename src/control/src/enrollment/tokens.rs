@@ -2,7 +2,7 @@
 
 use peat_gateway_crypto::{constant_time, random, sha256};
 use peat_gateway_state::command::{CreateToken, DeleteToken, RevokeToken};
-use peat_gateway_state::ids::{Hash32, TokenId};
+use peat_gateway_state::ids::{Hash32, MeshNodeId, TokenId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{EnrollmentToken, Tier, imported_token_hash, imported_token_id};
 use peat_gateway_state::{Command, Outcome, query};
@@ -41,6 +41,8 @@ pub struct NewToken {
     pub permissions: u8,
     /// The lifetime of certificates issued with the token, in ms.
     pub certificate_validity_ms: Option<u64>,
+    /// The only node ID that the token enrolls.
+    pub node_id: Option<String>,
 }
 
 /// A new token, with the secret that is shown only once.
@@ -114,6 +116,7 @@ impl EnrollmentTokens {
             tier: new.tier,
             permissions: new.permissions,
             certificate_validity_ms: new.certificate_validity_ms,
+            node_id: new.node_id.as_deref().map(super::new_node_id).transpose()?,
         });
         let reply = token(self.store.propose(call, command).await?)?;
         Ok(reply.map(|token| {
@@ -235,6 +238,19 @@ pub(super) fn usable_token(
     token
         .filter(|token| token.app_id == scope.app && token.is_usable_at(now))
         .ok_or_else(token_rejected)
+}
+
+/// Rejects a device that presents another one's token. It has shown the secret, so it may learn whose that is.
+pub(super) fn check_node_id(token: &EnrollmentToken, node: &MeshNodeId) -> Result<(), Error> {
+    match &token.node_id {
+        Some(only) if only != node => {
+            let detail = format!(
+                "the enrollment token is for the node ID '{only}', not '{node}'; use that node ID, or this device's own token"
+            );
+            Err(Error::new(Kind::Unauthenticated, code::TOKEN_REFUSED, detail))
+        }
+        _ => Ok(()),
+    }
 }
 
 pub(super) fn token_rejected() -> Error {

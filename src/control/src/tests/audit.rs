@@ -22,6 +22,7 @@ async fn create_history(service: &Service, app: &str) {
     let formation = new_formation(app, EnrollmentPolicy::Controlled);
     service.formations.create(&call(), "acme", formation).await.unwrap();
     let token = NewToken {
+        node_id: None,
         app_id: app.to_owned(),
         label: "drones".to_owned(),
         max_uses: None,

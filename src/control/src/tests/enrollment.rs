@@ -71,6 +71,7 @@ async fn formation(policy: EnrollmentPolicy) -> (Service, Arc<Memory>) {
 
 fn new_token(max_uses: Option<u32>) -> NewToken {
     NewToken {
+        node_id: None,
         app_id: "alpha".to_owned(),
         label: "for the drones".to_owned(),
         max_uses,

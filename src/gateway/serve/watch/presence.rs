@@ -11,7 +11,7 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::metrics::{Series, catalog, register};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{
-    Diagnosis, INVALID_CERTIFICATES, Problem, ProblemKind, TenantProblem,
+    Diagnosis, INVALID_CERTIFICATES, Problem, ProblemDevice, ProblemKind, TenantProblem,
 };
 use peat_gateway_state::record::PresenceState;
 use peat_gateway_state::{ReadError, Reader, query};
@@ -25,7 +25,8 @@ const IDLE_FACTOR: u32 = 200;
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
 
 /// The label of each count.
-const STATES: [&str; 6] = ["connected", "disconnected", "silent", "muted", "retired", "never_seen"];
+const STATES: [&str; 7] =
+    ["connected", "disconnected", "silent", "muted", "retired", "never_seen", "not_enrolled"];
 
 /// What is known about a formation at one time.
 struct Sample {
@@ -91,6 +92,7 @@ fn counts(summary: &FormationPresence) -> [u64; STATES.len()] {
         summary.muted,
         summary.retired,
         summary.never_seen,
+        summary.not_enrolled,
     ]
 }
 
@@ -108,6 +110,11 @@ fn read(
         let mut found = Vec::new();
         for device in &roster.devices {
             let subject = || format!("{app}/{}", device.name());
+            let of_device = |mut problem: Problem| {
+                problem.details.device =
+                    Some(ProblemDevice { name: device.name(), labels: device.labels.clone() });
+                problem.about(subject()).of_tenant(&org, Some(&app))
+            };
             let mut problem = Problem::new(ProblemKind::SILENT_DEVICES, String::new());
             problem.details.ending = match roster.state(device) {
                 PresenceState::Silent => roster.expectation(device).muted_until.map(|_| "muted"),
@@ -115,8 +122,7 @@ fn read(
                 PresenceState::Connected => {
                     let since = roster.link_report(view, device)?.excess_since;
                     let excess = since.map(|since| excess_traffic(&app, device, since));
-                    found
-                        .extend(excess.map(|one| one.about(subject()).of_tenant(&org, Some(&app))));
+                    found.extend(excess.map(of_device));
                     continue;
                 }
                 _ if roster.expectation(device).interval_ms.is_some() => continue,
@@ -127,9 +133,9 @@ fn read(
             {
                 problem = silent(&app, device, reason);
             }
-            found.push(problem.about(subject()).of_tenant(&org, Some(&app)));
+            found.push(of_device(problem));
         }
-        if !roster.devices.is_empty() {
+        if !roster.devices.is_empty() || !roster.not_enrolled.is_empty() {
             samples.push(Sample { ids: [org, app], summary: roster.summary(), problems: found });
         }
     }

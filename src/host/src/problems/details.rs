@@ -26,6 +26,17 @@ pub struct Details {
     /// Set if this is no longer a problem although nothing was fixed, such as `muted`. It is then only used to say how
     /// the problem with its subject ended. A subject that ends with `/` covers all that start with it.
     pub ending: Option<&'static str>,
+    /// The one device that has the problem.
+    pub device: Option<ProblemDevice>,
+}
+
+/// What a notifier's selector knows about a device.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProblemDevice {
+    /// Its node ID, or else its endpoint ID.
+    pub name: String,
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
 }
 
 /// The [`Details::shared_cause`] of problems that follow from devices without a valid certificate.

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-pub use details::{Details, INVALID_CERTIFICATES};
+pub use details::{Details, INVALID_CERTIFICATES, ProblemDevice};
 pub use diagnosis::Diagnosis;
 pub use kind::{Concern, Guide, ProblemKind, Scope};
 

@@ -105,6 +105,9 @@ pub(super) fn of(command: &Command) -> Vec<AuditDetail> {
         Command::ChangeTrust(c) => recovery::of_trust(&c.change),
         Command::ChangeRecovery(c) => recovery::of_recovery(c),
         Command::Relearn(c) => recovery::of_relearned(&c.signed),
+        Command::CreateToken(c) if c.node_id.is_some() => {
+            monitoring::of_names(Some(c.node_id.as_slice())).collect()
+        }
         Command::ChangePresence(c) => monitoring::of_presence(c),
         Command::SetNotifier(c) => monitoring::of_notifier(c),
         Command::MoveOrganization(c) => match &c.step {

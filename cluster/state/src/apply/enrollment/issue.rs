@@ -263,6 +263,7 @@ fn use_token(
         token.app_id == *scope.app
             && token.secret_hash == *secret_hash
             && token.is_usable_at(now)
+            && token.is_for(&signed.node_id)
             && (token.tier, token.permissions) == (signed.tier, signed.permissions)
     });
     let Some(mut token) = token else {

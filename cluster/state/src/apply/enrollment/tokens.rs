@@ -2,6 +2,7 @@
 
 use super::{FormationScope, deadlines};
 use crate::apply::access::accountable;
+use crate::apply::inventory;
 use crate::apply::work::{ApplyContext, Decided, echo, found, reject, truncated};
 use crate::command::{CreateToken, DeleteToken, RevokeToken};
 use crate::ids::{OrgId, TokenId};
@@ -9,8 +10,11 @@ use crate::outcome::Outcome;
 use crate::record::{EnrollmentToken, TOKEN_LABEL_BYTES_MAX, TOKENS_PER_FORMATION_MAX, permission};
 use crate::rejection::Message;
 use crate::space::Space;
-use crate::version_gates::RECOVERY_FROM;
+use crate::version_gates::{RECOVERY_FROM, SAFE_DEFAULTS_FROM};
 use crate::{codec, keys, query};
+
+/// The limit on a formation's tokens before cluster version 12.
+const FIRST_TOKENS_MAX: u32 = 1000;
 
 /// Creates a token.
 pub(in crate::apply) fn create_token(
@@ -26,11 +30,17 @@ pub(in crate::apply) fn create_token(
         return reject(Message::TokenExists { token: echo(command.token_id.as_str()) });
     }
     let mut counters = deadlines::settle(work, scope)?;
-    if counters.tokens >= TOKENS_PER_FORMATION_MAX {
+    if counters.tokens >= FIRST_TOKENS_MAX && !work.has_version(SAFE_DEFAULTS_FROM)? {
         return reject(Message::TokenLimit);
+    }
+    if counters.tokens >= TOKENS_PER_FORMATION_MAX {
+        return reject(Message::TooManyTokens);
     }
     counters.tokens += 1;
     scope.write_counters(work, &counters)?;
+    if let Some(node) = &command.node_id {
+        inventory::invite(work, scope.org, scope.app, node.clone())?;
+    }
     let key = keys::formation_token(scope.org, scope.app, &command.token_id);
     let creator = match work.origin {
         Some(origin) if work.has_version(RECOVERY_FROM)? => {
@@ -54,6 +64,7 @@ pub(in crate::apply) fn create_token(
         created_at: work.entry.now,
         created_by: truncated(principal).to_owned(),
         revoked: false,
+        node_id: command.node_id,
     };
     write(work, token)
 }

@@ -239,6 +239,8 @@ kinds! {
         Device, Immediate, Unbounded, Own;
     PEER in Peer [Org, App, Hex]:
         Device, Immediate, Enrollment, Own;
+    LISTED_DEVICE as "listed_device" in Peer [Org, App, Is("listed"), Id]:
+        Device, Immediate, Enrollment, Own;
     LINK_REPORT as "link_report" in Peer [Org, App, LINKS, PUBLIC_KEY]:
         Device, Immediate, Enrollment, Own;
     DEVICE_PRESENCE as "device_presence" in Peer [Org, App, Is("presence"), PUBLIC_KEY]:

@@ -12,6 +12,7 @@ use crate::support::make::{app, hash, org};
 /// A sample of every enrollment command.
 pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let token = CreateToken {
+        node_id: None,
         max_uses: Some(3),
         expires_at: Some(1_800_000_000_000),
         certificate_validity_ms: Some(60_000),
@@ -57,6 +58,7 @@ pub(super) fn certificate() -> Certificate {
 
 fn token() -> EnrollmentToken {
     EnrollmentToken {
+        node_id: None,
         token_id: token_id("T1"),
         org_id: org("acme"),
         app_id: app("alpha"),
@@ -123,6 +125,7 @@ pub(super) fn add(samples: &mut Samples) {
         },
     );
     let counters = EnrollmentCounters {
+        listed: 0,
         certificates: 1,
         tokens: 2,
         requests: 3,

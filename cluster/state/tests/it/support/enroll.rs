@@ -91,6 +91,7 @@ pub(crate) fn eject(org_id: &str, app_id: &str, node_id: &str, subject: u8) -> C
 /// A token whose secret is its ID, for any number of uses.
 pub(crate) fn new_token(org_id: &str, app_id: &str, id: &str) -> CreateToken {
     CreateToken {
+        node_id: None,
         org_id: org(org_id),
         app_id: app(app_id),
         token_id: token_id(id),

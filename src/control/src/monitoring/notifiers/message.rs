@@ -115,6 +115,7 @@ fn encode(
         body: body.to_string().into(),
         is_dead_letter: true,
         unjournaled: None,
+        location: Default::default(),
     }
 }
 

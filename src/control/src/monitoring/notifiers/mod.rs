@@ -7,6 +7,7 @@
 
 mod credentials;
 mod message;
+mod selection;
 mod sender;
 mod tracker;
 
@@ -37,6 +38,7 @@ use zeroize::Zeroizing;
 use crate::access::{Operation, Resource, authorize};
 use crate::audit::accesses::AccessLog;
 use crate::cluster::vitals::Nodes;
+use crate::devices::selectors;
 use crate::monitoring::problems::{self, Entry};
 pub use crate::monitoring::problems::{NodeProblem, PROBLEMS_QUERY};
 use crate::requests::scope::Scope;
@@ -416,6 +418,9 @@ fn settings_of(body: &NotifierBody) -> Result<NotifierSettings, Error> {
         };
     settings.delay_ms = body.delay_ms.unwrap_or(DELAY_MS_DEFAULT);
     settings.heartbeat_interval_ms = body.heartbeat_interval_ms.filter(|ms| *ms > 0);
+    let selector = body.selector.as_deref().map(str::trim).filter(|text| !text.is_empty());
+    selector.map(selectors::standing).transpose()?;
+    settings.selector = selector.map(str::to_owned);
     if settings.delay_ms > DELAY_MS_MAX {
         return reject("delay_ms", &format!("at most {DELAY_MS_MAX}"));
     }
@@ -433,6 +438,7 @@ fn view(notifier: Notifier) -> NotifierView {
     view.format = settings.format.word().to_owned();
     view.delay_ms = settings.delay_ms;
     view.heartbeat_interval_ms = settings.heartbeat_interval_ms;
+    view.selector = settings.selector;
     view.open_problems = notifier.open.len() as u64;
     view.revision = notifier.revision;
     view.delivered_at = notifier.delivered_at;

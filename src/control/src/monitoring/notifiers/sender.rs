@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_cdc::Outbox;
+use peat_gateway_documents::query::Selector;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::{Activation, Periodic};
 use peat_gateway_host::problems::ProblemRegistry;
@@ -17,6 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::Notifiers;
 use super::message::{self, Part};
+use super::selection::{self, Found};
 use super::tracker::Tracker;
 use crate::monitoring::problems::{self, Entry};
 use crate::organizations::moves::is_moving;
@@ -30,7 +32,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(5);
 const TEXT_BYTES_MAX: usize = 512;
 
 /// The current problems and the endings of former ones by organization, with those of the cluster and its nodes under `None`.
-type Collected = Arc<BTreeMap<Option<String>, Vec<NotifiedProblem>>>;
+type Collected = Arc<BTreeMap<Option<String>, Vec<Found>>>;
 
 impl Notifiers {
     /// Sends the notifiers' messages until the future is dropped.
@@ -77,14 +79,14 @@ impl Notifiers {
         let public_url = self.public_url.get();
         let mut collected = BTreeMap::<_, Vec<_>>::new();
         for entry in entries.into_iter().filter(|entry| entry.details.quiet_until <= unix_ms()) {
-            let problem = notified(entry, &public_url);
-            collected.entry(problem.org_id.clone()).or_default().push(problem);
+            let found = found(entry, &public_url);
+            collected.entry(found.problem.org_id.clone()).or_default().push(found);
         }
         Ok(Arc::new(collected))
     }
 }
 
-fn notified(Entry { view, details }: Entry, public_url: &str) -> NotifiedProblem {
+fn found(Entry { view, details }: Entry, public_url: &str) -> Found {
     let cut = |mut text: String| {
         text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
         text
@@ -98,7 +100,7 @@ fn notified(Entry { view, details }: Entry, public_url: &str) -> NotifiedProblem
     notified.message = cut(view.message);
     notified.link = Some(cut(format!("{public_url}{}", view.link)));
     notified.ending = details.ending.map(str::to_owned);
-    notified
+    Found { problem: notified, formation: view.app_id, device: details.device }
 }
 
 /// Runs one revision of a notifier.
@@ -133,9 +135,17 @@ impl Sender {
             return Ok(());
         }
         let owner = self.notifier.org_id.as_ref().map(ToString::to_string);
-        let current: Vec<&NotifiedProblem> = match owner {
+        let found: Vec<&Found> = match owner {
             Some(_) => collected.get(&owner).into_iter().flatten().collect(),
             None => collected.values().flatten().collect(),
+        };
+        let selector = self.notifier.settings.selector.as_deref().map(Selector::parse_standing);
+        let selected = selector.transpose()?.map(|selector| {
+            selection::of_devices(&selector, found.iter().copied(), &self.notifier.open)
+        });
+        let current: Vec<&NotifiedProblem> = match &selected {
+            Some(selected) => selected.iter().collect(),
+            None => found.iter().map(|found| &found.problem).collect(),
         };
         if let Some(open) = self.tracker.observe(&self.notifier, &current, unix_ms()) {
             self.report(NotifierUpdate::Queue(open)).await?;

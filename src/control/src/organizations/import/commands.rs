@@ -169,6 +169,7 @@ fn token(org: &OrgId, given: ImportedToken) -> Result<Command, Error> {
     // A token that has expired since its first import can still get an update.
     check_end("/expires_at", given.expires_at.filter(|end| *end > unix_ms()))?;
     Ok(Command::CreateToken(CreateToken {
+        node_id: None,
         org_id: org.clone(),
         app_id: app_id(&given.app_id)?,
         token_id: imported_token_id(&secret_hash),

@@ -22,7 +22,7 @@ catalog! { DATA:
     }
     "Presence" {
         DEVICES = GAUGE "peat_devices" [state] ALL,
-            "Devices of all active formations, by state: connected, disconnected, silent, muted, retired or never_seen.";
+            "Devices of all active formations, by state: connected, disconnected, silent, muted, retired, never_seen or not_enrolled.";
         FORMATION_DEVICES = GAUGE "peat_formation_devices" [org, formation, state] POPULATED,
             "Devices of a formation, by state. A silent device that is muted counts only as muted.";
         FORMATIONS_LOST = GAUGE "peat_formations_lost" [] ALL,
