@@ -41,7 +41,12 @@ const DESTINATIONS: Destination[] = [
   },
   {
     kind: 'Postgres',
-    typed: (address) => ({ URL: `postgres://${address}/postgres`, Schema: 'changes', User: 'postgres' }),
+    typed: (address) => ({
+      URL: `postgres://${address}/postgres`,
+      Schema: 'changes',
+      User: 'postgres',
+      'Also keep a table of devices': 'on',
+    }),
     stored: { schema: 'changes' },
   },
 ];
@@ -116,6 +121,7 @@ for (const destination of DESTINATIONS) {
       name: 'renamed',
       payload: 'state',
       sink_type: { [kind]: stored },
+      ...(kind === 'Postgres' && { options: { devices: true } }),
     });
     await user.click('Send a test');
     await user.sees('Test event delivered');

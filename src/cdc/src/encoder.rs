@@ -134,6 +134,7 @@ pub(crate) fn presence(org: &OrgId, stored: &JournaledEvent) -> Delivery {
         body: join(&head, [("device", event.patches.as_slice())].into_iter(), &tail),
         is_dead_letter: false,
         unjournaled: None,
+        location: Default::default(),
     }
 }
 
@@ -277,6 +278,7 @@ pub fn test_event(org: &OrgId, app: AppId, payload: Payload) -> Delivery {
         body,
         is_dead_letter: true,
         unjournaled: None,
+        location: Default::default(),
     }
 }
 

@@ -260,7 +260,7 @@ async fn read<J: Journal>(
             events.iter().filter(|stored| source.wants(stored)).map(|stored| &stored.event);
         let mut replay = match kept {
             Some(kept) if events.iter().any(|stored| stored.event.images.is_none()) => Some(kept),
-            _ if wanted.any(|event| source.renderer.lacks_images(event)) => {
+            _ if wanted.any(|event| source.renderer.wants_images(event)) => {
                 Some(Replay::through(journal, &source.sink, after)?)
             }
             _ => None,

@@ -27,6 +27,7 @@
 //! * `render`: applies a sink's payload, unwrapping and `redaction`. `encoder` serializes the result, and `schemas`
 //!   describes it.
 //! * `replay`: rebuilds whole documents for events that were journaled with patches only.
+//! * `location`, `inventory`: the positions and the devices that a Postgres sink writes besides events.
 //! * `open`: builds a sink's destination and renderer.
 //! * `worker`: the delivery loop of one sink, built on `lanes`, `batch_size`, `circuit_breaker`, `throttle`, `retry`
 //!   and `progress`.
@@ -56,9 +57,11 @@ mod encoder;
 mod erasures;
 mod feed;
 mod gate;
+mod inventory;
 mod journal;
 mod lanes;
 mod lineage;
+mod location;
 mod metrics;
 mod missed_deletions;
 mod open;
@@ -89,10 +92,9 @@ mod tests;
 
 use std::time::Duration;
 
-use peat_gateway_leader::LeaderWork;
-
 pub use encoder::test_event;
 pub use erasures::{DeliveryHistory, Erased, Reach, due_erasures};
+pub use inventory::{Inventory, InventoryError};
 pub use outbox::{Message, Outbox};
 pub use peat_gateway_api_types::SinkState;
 pub use preflight::{SinkCheckError, check_sink};
@@ -100,16 +102,8 @@ pub use recent::{RecentError, recent_events};
 pub use retry::retry_delay;
 pub use sinks::file::retention::expire_files;
 pub use snapshot::document as document_snapshot;
-pub use startup::run_within;
+pub use startup::run;
 pub use warnings::{gap_warnings, sink_warnings};
-
-/// Delivers to every enabled sink until `work.shutdown` is canceled or the cluster rejects this leader's
-/// cursors. Returns once all workers have stopped, at most two seconds later.
-///
-/// Only one call may be active per process, because it unregisters its metrics when it returns.
-pub async fn run(work: LeaderWork, settings: sinks::NodeSettings, registry: prometheus::Registry) {
-    startup::deliver(work, settings, registry, None).await;
-}
 
 fn milliseconds(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)

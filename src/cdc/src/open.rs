@@ -14,10 +14,11 @@ use thiserror::Error;
 use super::decoder::Decoder;
 use super::erasures::due_erasures;
 use super::journal::{BlockingReadError, CredentialsError, Journal, WorkError, read_blocking};
+use super::location::Locator;
 use super::render::Renderer;
 use super::sinks::credentials::{DecodeError, SinkCredentials};
-use super::sinks::{Destination, Invalid, NodeSettings, OpenContext, Settings, Target};
-use super::{coverage, snapshot};
+use super::sinks::{Destination, Invalid, Locate, NodeSettings, OpenContext, Settings, Target};
+use super::{coverage, inventory, snapshot};
 use peat_gateway_state::Reader;
 
 /// Everything that is needed to send a sink its events.
@@ -117,6 +118,14 @@ async fn open<J: Journal>(
         }
         _ => None,
     };
+    renderer.locator = settings
+        .writes_locations(sink)
+        .then(|| Arc::new(Locator::new(Arc::clone(journal), sink.org_id.clone())));
+    let devices = if settings.events.devices {
+        inventory::for_sink(journal, sink, &credentials)?
+    } else {
+        None
+    };
     let renderer = Arc::new(renderer);
     let reader = Arc::clone(journal);
     let preparer = Arc::clone(&renderer);
@@ -131,6 +140,10 @@ async fn open<J: Journal>(
             let stored = snapshot::document(reader.view().as_ref(), &org, app, key)?;
             Ok(stored.map(|stored| preparer.prepare(&stored)))
         }),
+        locate: locate(&renderer),
+        locator: renderer.locator.clone(),
+        devices,
+        filter: sink.filter.clone(),
         has_formation: {
             let reader = Arc::clone(journal);
             let org = sink.org_id.clone();
@@ -145,6 +158,12 @@ async fn open<J: Journal>(
         members: journal.members(),
     };
     Ok(Opened { destination: settings.open(&context)?, renderer })
+}
+
+fn locate(renderer: &Arc<Renderer>) -> Option<Locate> {
+    renderer.locator.as_ref()?;
+    let renderer = Arc::clone(renderer);
+    Some(Arc::new(move |event| renderer.location(event)))
 }
 
 /// Returns the events that a sink had not delivered at the backup, and still has not.

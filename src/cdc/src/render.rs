@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use peat_gateway_mesh::value_wrapper;
@@ -16,9 +17,10 @@ use peat_gateway_state::record::{
 
 use super::decoder::{Decoder, stored_after};
 use super::encoder::{self, State};
+use super::location::Locator;
 use super::redaction::Redactor;
 use super::sinks::credentials::SinkCredentials;
-use super::sinks::{Delivery, Invalid, Settings};
+use super::sinks::{Delivery, Invalid, Location, Settings};
 use super::{unwrap, versions};
 
 /// Renders events for one sink. The result depends only on the event and the sink's settings.
@@ -40,6 +42,8 @@ pub(crate) struct Renderer {
     /// What the formations that were deleted before the worker started have left. A later removal restarts it.
     pub(crate) deleted: Vec<DeletedContent>,
     pub(crate) decoder: Decoder,
+    /// Set if the sink writes locations.
+    pub(crate) locator: Option<Arc<Locator>>,
 }
 
 impl Renderer {
@@ -71,6 +75,7 @@ impl Renderer {
             sink_id: sink.sink_id.clone(),
             deleted: Vec::new(),
             decoder,
+            locator: None,
         })
     }
 
@@ -78,6 +83,30 @@ impl Renderer {
     pub(crate) fn lacks_images(&self, event: &JournalEvent) -> bool {
         event.images.is_none()
             && (self.payload == Payload::State || self.redactor.is_some() || self.decoder.is_on())
+    }
+
+    /// Whether it is worth rebuilding an event's images. If they serve only its location, it is delivered without them.
+    pub(crate) fn wants_images(&self, event: &JournalEvent) -> bool {
+        let is_unlocated =
+            self.locator.is_some() && event.kind == EventKind::Change && event.images.is_none();
+        is_unlocated || self.lacks_images(event)
+    }
+
+    /// Returns the location after an event that is decoded, or [prepared](Self::prepare).
+    pub(crate) fn location(&self, event: &JournalEvent) -> Location {
+        let Some(locator) = &self.locator else { return Location::default() };
+        let Some(after) = self.after(event) else { return Location::default() };
+        let device_time = event.device_time.as_ref().filter(|time| self.delivers(time));
+        let rules = locator.rules().inspect_err(|error| {
+            tracing::error!(%error, "failed to read the policies; delivering an event without its position");
+        });
+        let content = self.redacted(after);
+        Location {
+            position: rules
+                .ok()
+                .and_then(|rules| rules.position(&event.app_id, &event.document, &content)),
+            device_time_ms: device_time.and_then(|time| time.reading.plausible()),
+        }
     }
 
     /// Returns an event with its patches and versions decoded, unwrapped and redacted.
@@ -126,6 +155,7 @@ impl Renderer {
             is_dead_letter,
             kind: event.kind.word(),
             unjournaled: None,
+            location: self.location(event),
         }
     }
 

@@ -276,6 +276,7 @@ where
     ));
     let providers = service.providers.clone();
     let memory = std::sync::Arc::new(observer.metrics.memory.clone());
+    let inventory = std::sync::Arc::new(service.devices.clone());
     let leadership = Leadership {
         handle: handle.clone(),
         keyring: keyring.clone(),
@@ -289,11 +290,12 @@ where
                 observer.metrics.gaps.clone(),
             ));
             let observer = observer::run(work.clone(), observer.clone());
-            let delivery = cdc::run_within(
+            let delivery = cdc::run(
                 work.clone(),
                 sink_settings.clone(),
                 sink_registry.clone(),
                 memory.clone(),
+                inventory.clone(),
             );
             let outside = async move {
                 let (handle, problems, shutdown) = held;

@@ -124,7 +124,7 @@ fn older_tables_keep_their_rows_and_get_the_collection_and_a_new_schema_is_backf
         let indexes = "SELECT string_agg(indexname, ' ' ORDER BY indexname) FROM pg_indexes WHERE indexname LIKE '%\\_by\\_%' AND schemaname = 'old'";
         assert_eq!(
             psql(&url, indexes),
-            "documents_by_collection events_by_document events_by_time\n"
+            "devices_by_id documents_by_collection events_by_device events_by_document events_by_time\n"
         );
 
         fixture.sink(&format!("update {id} --schema moved")).json();

@@ -66,8 +66,8 @@ const CASES: [(&str, Damage, Option<u64>); 12] = [
     ("restored", Damage::Restore(None), Some(3)),
     ("restored_documents", Damage::Restore(Some("documents")), Some(0)),
     ("restored_events", Damage::Restore(Some("events")), Some(0)),
-    ("dropped_documents", Damage::Sql("DROP TABLE documents"), Some(0)),
-    ("dropped_events", Damage::Sql("DROP TABLE events"), Some(0)),
+    ("dropped_documents", Damage::Sql("DROP TABLE documents CASCADE"), Some(0)),
+    ("dropped_events", Damage::Sql("DROP TABLE events CASCADE"), Some(0)),
     ("dropped_positions", Damage::Sql("DROP TABLE positions"), Some(0)),
     ("dropped", Damage::Sql("DROP SCHEMA dropped CASCADE"), Some(0)),
     ("truncated", Damage::Sql("TRUNCATE documents"), Some(0)),
@@ -112,7 +112,10 @@ fn every_kind_of_loss_is_repaired_once_and_maintenance_is_not_a_loss() {
         for ((target, (_, damage, _)), dump) in cases().zip(&dumps) {
             match damage {
                 Damage::Sql(statement) => target.sql(statement),
-                Damage::Restore(_) => target.sql(dump),
+                Damage::Restore(None) => target.sql(dump),
+                Damage::Restore(Some(_)) => {
+                    target.sql(&format!("DROP VIEW locations, tracks; {dump}"))
+                }
                 Damage::Reload => target.sql(&target.dump(None)),
             };
         }
@@ -160,7 +163,7 @@ fn other_writers_do_not_hide_a_loss_and_redelivery_never_brings_back_old_content
 
         redriven.sql(&dump);
         fixture.pause(&tested.id).await;
-        tested.sql("DROP TABLE events");
+        tested.sql("DROP TABLE events CASCADE");
         tested.command(&fixture, "test");
         fixture.pause(&sharing.id).await;
         shared.sql("TRUNCATE documents");

@@ -88,6 +88,7 @@ fn a_redaction_is_weakened_neither_by_a_key_nor_by_a_wider_hash_nor_by_another_s
             sink(&site, "--name dropping --file shared --drop-field crew.ssn --collection people");
         let keeping = sink(&site, "--name keeping --file kept --keep-field crew.seat");
         let plain = sink(&site, "--name plain --file plain");
+        let database = sink(&site, "--name database --postgres postgres://peat@127.0.0.1:9/field");
         let known = json!({ "credentials": { "hash_key": "a key that was set before the rule" } });
         ok(&site, &format!("PATCH {hashing}"), known.clone()).await;
         site.json("approval rule on");
@@ -113,6 +114,11 @@ fn a_redaction_is_weakened_neither_by_a_key_nor_by_a_wider_hash_nor_by_another_s
                 format!("PATCH {keeping}"),
                 json!({ "redact": { "hash": ["crew"] } }),
                 "the whole field 'crew'",
+            ),
+            (
+                format!("PATCH {database}"),
+                json!({ "options": { "devices": true } }),
+                "their labels",
             ),
             (create.clone(), json!({ "sink_type": shared }), "crew.ssn"),
             (create.clone(), json!({ "sink_type": { "Webhook": { "url": url } } }), "\"hashing\""),

@@ -30,6 +30,7 @@ use zeroize::Zeroizing;
 
 pub(crate) use self::replicated::{ReplicatedJournal, decrypt_credentials};
 
+use crate::Inventory;
 use crate::sinks::Members;
 
 /// Maximum number of events per journal read. The next read continues after them.
@@ -130,6 +131,11 @@ pub(crate) trait Journal: Send + Sync + 'static {
 
     /// Returns a function that lists the cluster's members, if the journal has a cluster.
     fn members(&self) -> Option<Arc<dyn Fn() -> Members + Send + Sync>> {
+        None
+    }
+
+    /// Returns the source of devices, if the journal has a cluster.
+    fn inventory(&self) -> Option<Arc<dyn Inventory>> {
         None
     }
 

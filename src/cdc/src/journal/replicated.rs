@@ -26,6 +26,7 @@ use super::{
     CredentialsError, Journal, JournalExtent, READ_BYTES_MAX, READ_EVENTS_MAX, UnjournaledEvents,
     WorkError, is_nearly_full,
 };
+use crate::Inventory;
 use crate::sinks::Members;
 
 /// Decrypts a sink's credentials, if it has any. Works on any node.
@@ -56,17 +57,18 @@ pub(crate) async fn decrypt_credentials(
 /// The journal implementation backed by the replicated state.
 pub(crate) struct ReplicatedJournal {
     work: LeaderWork,
-    memory: Option<Arc<dyn DeliveryMemory>>,
+    memory: Arc<dyn DeliveryMemory>,
+    inventory: Arc<dyn Inventory>,
 }
 
 impl ReplicatedJournal {
     /// Creates a journal for this leader. Every command carries the leader's fence.
-    pub(crate) fn new(work: LeaderWork) -> Self {
-        Self { work, memory: None }
-    }
-
-    pub(crate) fn within(self, memory: Option<Arc<dyn DeliveryMemory>>) -> Self {
-        Self { memory, ..self }
+    pub(crate) fn new(
+        work: LeaderWork,
+        memory: Arc<dyn DeliveryMemory>,
+        inventory: Arc<dyn Inventory>,
+    ) -> Self {
+        Self { work, memory, inventory }
     }
 
     /// Stages an event in the replicated state in parts, because a document can exceed the command size limit.
@@ -210,7 +212,11 @@ impl Journal for ReplicatedJournal {
     }
 
     fn memory(&self) -> Option<&dyn DeliveryMemory> {
-        self.memory.as_deref()
+        Some(self.memory.as_ref())
+    }
+
+    fn inventory(&self) -> Option<Arc<dyn Inventory>> {
+        Some(Arc::clone(&self.inventory))
     }
 
     fn has_clock_jumped(&self) -> bool {

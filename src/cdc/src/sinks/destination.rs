@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use peat_gateway_api_types::GeoPosition;
 use peat_gateway_host::redaction::redact_urls;
 use peat_gateway_state::command::RepairFrom;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
@@ -50,6 +51,17 @@ pub struct Delivery {
     pub is_dead_letter: bool,
     /// A copy of the event if it isn't in the journal, used if the event has to be dead-lettered.
     pub unjournaled: Option<Arc<JournalEvent>>,
+    /// Empty unless the sink [writes locations](peat_gateway_api_types::SinkSettings::writes_locations).
+    pub location: Location,
+}
+
+/// Where a version of a document was, and when, as far as a sink's redaction leaves that.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Location {
+    /// The document's own position.
+    pub(crate) position: Option<GeoPosition>,
+    /// The device's time in Unix ms, if it is plausible.
+    pub(crate) device_time_ms: Option<u64>,
 }
 
 impl Delivery {
@@ -257,6 +269,8 @@ pub enum StoredContent {
     Event(Bytes),
     /// The whole document as JSON text, in any formatting.
     Document(String),
+    /// The same, with the location that is stored beside it.
+    Located(String, Location),
     /// A record of the document's deletion.
     Deleted,
     /// A copy that equals no document, because the destination has too many or too few records of it.
@@ -302,6 +316,12 @@ pub trait Destination: Send + Sync {
         _found: mpsc::Sender<Stored>,
     ) -> Option<BoxFuture<'a, Result<(), Failure>>> {
         None
+    }
+
+    /// Makes the destination's list of devices equal the gateway's, if it has one. [`Destination::check`] does so too,
+    /// but reports a failure only as a warning.
+    fn write_devices(&self) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async { Ok(()) })
     }
 
     /// Returns a document's JSON as the destination would store it, for destinations that can't store every value.

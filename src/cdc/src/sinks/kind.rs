@@ -6,16 +6,19 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
+use peat_gateway_api_types::DeviceRecord;
 use peat_gateway_config::Secret;
 use peat_gateway_host::live::Live;
 use peat_gateway_net::guard::Policy;
 use peat_gateway_state::ReadError;
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, NodeId, OrgId};
 use peat_gateway_state::query::JournaledEvent;
-use peat_gateway_state::record::Payload;
+use peat_gateway_state::record::{JournalEvent, Payload, SinkFilter};
 
 use super::credentials::SinkCredentials;
-use super::{Destination, Invalid};
+use super::{Destination, Failure, Invalid, Location};
+use crate::location::Locator;
 
 /// A server's host and port.
 pub type Server = (String, u16);
@@ -75,6 +78,14 @@ pub struct OpenContext<'o> {
     pub node: &'o NodeSettings,
     /// The organization's documents, unwrapped and redacted like the sink's events.
     pub documents: Documents,
+    /// Set if the sink writes locations.
+    pub locate: Option<Locate>,
+    /// The rules that `locate` follows.
+    pub locator: Option<Arc<Locator>>,
+    /// Set if the sink has the option `devices`.
+    pub devices: Option<ListDevices>,
+    /// The sink's filter. The events and devices that the destination is given have already passed it.
+    pub filter: SinkFilter,
     /// Whether one of the organization's formations still exists. Blocks the calling thread.
     pub has_formation: Arc<dyn Fn(&AppId) -> bool + Send + Sync>,
     /// How the sink's events describe their documents.
@@ -106,6 +117,13 @@ pub struct Members {
 pub type Documents =
     Arc<dyn Fn(&AppId, &DocumentKey) -> Result<Option<JournaledEvent>, ReadError> + Send + Sync>;
 
+/// Returns the location of a document from [`Documents`]. Blocks the calling thread.
+pub type Locate = Arc<dyn Fn(&JournalEvent) -> Location + Send + Sync>;
+
+/// Returns the devices of a sink's formations, with redacted labels.
+pub type ListDevices =
+    Arc<dyn Fn() -> BoxFuture<'static, Result<Vec<(AppId, DeviceRecord)>, Failure>> + Send + Sync>;
+
 impl<'o> OpenContext<'o> {
     /// Returns the context for a destination outside delivery, which has no epoch and no documents.
     pub fn standalone(
@@ -121,6 +139,10 @@ impl<'o> OpenContext<'o> {
             epoch: Epoch(0),
             node,
             documents,
+            locate: None,
+            locator: None,
+            devices: None,
+            filter: SinkFilter::default(),
             has_formation: Arc::new(|_| true),
             payload: Payload::Patches,
             checkpoint: None,

@@ -63,6 +63,10 @@ impl Destination for Masked {
         Some(self.mask(self.destination.read_back(formations, found)?))
     }
 
+    fn write_devices(&self) -> BoxFuture<'_, Result<(), Failure>> {
+        self.mask(self.destination.write_devices())
+    }
+
     fn storable(&self, document: String) -> String {
         self.destination.storable(document)
     }

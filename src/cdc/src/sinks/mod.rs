@@ -50,12 +50,14 @@ pub use peat_gateway_api_types::Target;
 pub use channel::Channel;
 pub use credential_check::validate_credentials;
 pub use destination::{
-    AUDIT_KIND, Delivery, DeliveryLimits, Destination, Failure, FailureClass, PRESENCE_KIND,
-    Receipt, Stored, StoredContent, TEST_KIND,
+    AUDIT_KIND, Delivery, DeliveryLimits, Destination, Failure, FailureClass, Location,
+    PRESENCE_KIND, Receipt, Stored, StoredContent, TEST_KIND,
 };
 pub(crate) use destination::{DOCUMENT_GAP_MAX, Loss, RESPONSE_TIMEOUT};
 pub use invalid::Invalid;
-pub use kind::{Documents, Kind, Members, NodeSettings, Open, OpenContext, Server};
+pub use kind::{
+    Documents, Kind, ListDevices, Locate, Members, NodeSettings, Open, OpenContext, Server,
+};
 #[cfg(feature = "nats")]
 pub use nats::{NatsConnection, NatsError};
 #[cfg(feature = "postgres")]

@@ -45,6 +45,14 @@ pub(super) trait Server: Send + Sync + Sized + 'static {
         found: mpsc::Sender<Stored>,
     ) -> impl Future<Output = Result<(), Failure>> + Send;
 
+    /// See [`Destination::write_devices`].
+    fn write_devices(
+        &self,
+        _connection: &mut Self::Connection,
+    ) -> impl Future<Output = Result<(), Failure>> + Send {
+        async { Ok(()) }
+    }
+
     /// See [`Destination::storable`].
     fn storable(&self, document: String) -> String {
         document
@@ -121,6 +129,13 @@ impl<S: Server> Destination for Session<S> {
             let mut connection = self.take(&mut None).await?;
             self.server.read_back(&mut connection, formations, found).await
         }))
+    }
+
+    fn write_devices(&self) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async move {
+            let mut connection = self.take(&mut None).await?;
+            self.server.write_devices(&mut connection).await
+        })
     }
 
     fn storable(&self, document: String) -> String {

@@ -3,7 +3,7 @@
 use peat_gateway_api_types::{SinkOptions, SinkSettings, SinkType};
 use peat_gateway_state::record::SinkKind;
 use peat_gateway_state::version_gates::{
-    COVERAGE_FROM, DELETION_REASONS_FROM, FIRST_VERSION, SINK_ROUTES_FROM,
+    COVERAGE_FROM, DELETION_REASONS_FROM, FIRST_VERSION, SAFE_DEFAULTS_FROM, SINK_ROUTES_FROM,
 };
 use serde_json::{Value, json};
 
@@ -49,6 +49,8 @@ impl Settings {
         let SinkOptions { route, partition_by, s3, kafka, .. } = self.options();
         if !self.has_options() {
             self.kind().version()
+        } else if self.events.devices {
+            SAFE_DEFAULTS_FROM
         } else if route.is_some()
             || partition_by.is_some()
             || s3.is_some_and(|s3| s3.sse.is_some() || s3.kms_key_id.is_some())

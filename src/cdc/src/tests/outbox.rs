@@ -27,6 +27,7 @@ impl Message for Items {
             body: self.0.clone().into(),
             is_dead_letter: true,
             unjournaled: None,
+            location: Default::default(),
         }
     }
 

@@ -241,7 +241,11 @@ impl Pass<'_> {
         let Some(snapshot) = snapshot::document(self.view, &sink.org_id, app, key)? else {
             return Ok(false);
         };
-        let expected = opened.renderer.prepare(&snapshot).event.patches;
+        let expected = opened.renderer.prepare(&snapshot).event;
+        if replica.location.is_some_and(|found| found != opened.renderer.location(&expected)) {
+            return Ok(false);
+        }
+        let expected = expected.patches;
         // A log returns events as they were sent, so the stored form is only the second candidate.
         Ok(replicas::digest(&expected) == Some(found) || {
             let text = String::from_utf8_lossy(&expected).into_owned();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use peat_gateway_api_types::EventOptions;
 use peat_gateway_host::causes::chain;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::ReportJob;
@@ -123,7 +124,17 @@ impl Verification {
             tokio::time::timeout(CATCH_UP_TIMEOUT, self.catch_up()).await.unwrap_or(Ok(()))?;
             self.compare(Some(pending), findings).await?;
         }
-        Ok(())
+        self.confirm_devices().await
+    }
+
+    /// Fails unless the destination's devices equal the gateway's. The worker corrects them every few seconds, so a
+    /// difference means nothing by itself, and is corrected here too.
+    async fn confirm_devices(&self) -> Result<(), Error> {
+        if !self.sink.enabled || !EventOptions::of(&self.sink.sink_type).devices {
+            return Ok(());
+        }
+        self.reporter.confirm_leadership().await?;
+        self.opened.destination.write_devices().await.map_err(Error::Devices)
     }
 
     /// Waits until the sink has acknowledged the events that the journal has now.

@@ -55,6 +55,8 @@ enum Error {
     Open(#[from] OpenError),
     #[error("could not read the destination")]
     ReadBack(#[source] Failure),
+    #[error("could not bring the table of devices up to date")]
+    Devices(#[source] Failure),
     #[error("could not repair the destination")]
     Repair(#[source] Failure),
     #[error(

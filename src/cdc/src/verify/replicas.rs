@@ -10,7 +10,8 @@ use tokio::sync::mpsc;
 use super::{DocumentId, Error};
 use crate::redaction::Node;
 use crate::sinks::{
-    AUDIT_KIND, DOCUMENT_GAP_MAX, Destination, PRESENCE_KIND, Stored, StoredContent, TEST_KIND,
+    AUDIT_KIND, DOCUMENT_GAP_MAX, Destination, Location, PRESENCE_KIND, Stored, StoredContent,
+    TEST_KIND,
 };
 
 /// Number of items that the destination reads ahead of hashing before it waits.
@@ -23,6 +24,8 @@ pub(super) type Digest = [u8; 32];
 #[derive(Debug, PartialEq)]
 pub(super) struct Replica {
     pub(super) state: State,
+    /// Set if the destination stores locations.
+    pub(super) location: Option<Location>,
     /// The newest event that contributed to `state`, if the destination is a log.
     newest: Option<EventPosition>,
     /// Inclusive ranges of the document sequences that a log lacks.
@@ -102,7 +105,7 @@ impl Replica {
         let state = match content {
             StoredContent::Deleted => State::Deleted,
             StoredContent::Inconsistent => State::Corrupt,
-            StoredContent::Document(json) => {
+            StoredContent::Document(json) | StoredContent::Located(json, _) => {
                 digest(json.as_bytes()).map_or(State::Corrupt, State::Content)
             }
             StoredContent::Event(body) => {
@@ -120,7 +123,11 @@ impl Replica {
                 }
             }
         };
-        Some(Self { state, newest: None, holes: Vec::new() })
+        let location = match content {
+            StoredContent::Located(_, location) => Some(*location),
+            _ => None,
+        };
+        Some(Self { state, location, newest: None, holes: Vec::new() })
     }
 
     fn of_event(event: &Node<'_>, kind: &str) -> Option<Self> {
@@ -140,7 +147,7 @@ impl Replica {
             }
             None => State::Changes,
         };
-        Some(Self { state, newest: Some(newest), holes: Vec::new() })
+        Some(Self { state, location: None, newest: Some(newest), holes: Vec::new() })
     }
 
     /// Combines this item with what the destination had before it.

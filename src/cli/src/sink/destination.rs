@@ -68,6 +68,9 @@ pub(crate) struct Destination {
     /// Also deliver an event when a device connects, disconnects or goes silent
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     presence: Option<bool>,
+    /// Also keep the table `devices`, with each device's labels and state; requires a Postgres sink
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    devices: Option<bool>,
     /// Add `reason` to a deleted formation's tombstones; only a sink from before cluster version 9 needs this
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     deletion_reasons: Option<bool>,
@@ -112,6 +115,7 @@ impl Destination {
         options.omit_before = self.omit_before.unwrap_or(options.omit_before);
         options.confirm_repairs = self.confirm_repairs.unwrap_or(options.confirm_repairs);
         options.presence = self.presence.unwrap_or(options.presence);
+        options.devices = self.devices.unwrap_or(options.devices);
         options.deletion_reasons = self.deletion_reasons.unwrap_or(options.deletion_reasons);
         spec.options = Some(options).filter(|options| *options != old_options);
         spec.name = self.name;

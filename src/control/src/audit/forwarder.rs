@@ -262,5 +262,6 @@ fn delivery(chain: Option<&OrgId>, entry: AuditEntry) -> Delivery {
         // Entries are numbered per chain, so a destination must deduplicate by ID rather than by position.
         is_dead_letter: true,
         unjournaled: None,
+        location: Default::default(),
     }
 }

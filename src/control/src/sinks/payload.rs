@@ -61,7 +61,7 @@ impl PayloadSettings {
         }
         if options.presence && (needs_state(destination) || destination.writes_documents()) {
             let detail = "a Postgres sink and the envelope 'debezium' can only carry documents; send presence \
-                          events to another sink";
+                          events to another sink, or give a Postgres sink the option devices";
             return Err(Error::field(INVALID_PAYLOAD, "/options/presence", detail));
         }
         let fields = self.redaction.clone().unwrap_or_default();

@@ -33,6 +33,7 @@ pub use export::{Export, Format};
 pub use fields::Fields;
 use order::SortField;
 use position::BoundingBox;
+pub use position::find as find_position;
 pub use scan::{Extent, Scan};
 pub use source::Source;
 
@@ -41,7 +42,7 @@ pub use crate::observed::Version;
 pub use device_table::devices_csv;
 pub use export::versions_file;
 pub use turn::{Turn, YieldPoint};
-pub use units::UnitScan;
+pub use units::{UnitScan, device_id};
 
 /// Maximum size of the words to search for, in bytes.
 const WORDS_BYTES_MAX: usize = 1024;

@@ -63,7 +63,7 @@ impl BoundingBox {
 }
 
 /// Returns a document's own position, from the fields that its policy names, or else by the usual names.
-pub(super) fn find(content: &Value, policy: Option<&CollectionPolicy>) -> Option<GeoPosition> {
+pub fn find(content: &Value, policy: Option<&CollectionPolicy>) -> Option<GeoPosition> {
     if let Some(CollectionPolicy {
         latitude_field: Some(north), longitude_field: Some(east), ..
     }) = policy

@@ -107,11 +107,8 @@ impl UnitScan {
         head: &Document,
     ) -> Result<(), ReadError> {
         let id = key.as_str().split_once(':').map(|(_, id)| id);
-        let path = key.as_str().strip_suffix("/position");
-        let path = path.unwrap_or_else(|| key.as_str());
-        let segment = path.rsplit_once([':', '/']).map(|(_, last)| last);
         let by_id = id.and_then(|id| self.indexes.get(id));
-        let index = by_id.or_else(|| self.indexes.get(segment?));
+        let index = by_id.or_else(|| self.indexes.get(device_id(key.as_str())));
         let Some(found) = index.and_then(|index| self.found.get_mut(*index)) else { return Ok(()) };
         let Some(version) = source.version(key, head)? else { return Ok(()) };
         let Some(Ok(content)) = version.json.as_deref().map(serde_json::from_str::<Value>) else {
@@ -174,6 +171,12 @@ impl Found {
         }
         Some(unit)
     }
+}
+
+/// Returns the last part of a document's key, which is a device's ID if the document describes one.
+pub fn device_id(key: &str) -> &str {
+    let path = key.strip_suffix("/position").unwrap_or(key);
+    path.rsplit_once([':', '/']).map_or(path, |(_, last)| last)
 }
 
 fn callsign(content: &Value) -> Option<String> {

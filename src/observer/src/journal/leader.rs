@@ -1,6 +1,6 @@
 //! Connects the leader's observer to the cluster.
 
-use peat_gateway_api_types::EventOptions;
+use peat_gateway_api_types::{EventOptions, SinkSettings};
 use peat_gateway_cluster::{Changes, Handle, ProposeError};
 use peat_gateway_control::expiry_time;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
@@ -118,6 +118,7 @@ impl Journal for LeaderJournal {
         for sink in query::sinks(&view, org, None, usize::MAX)? {
             is_needed |= sink.needs_images()
                 || !EventOptions::of(&sink.sink_type).keep_fields.is_empty()
+                || SinkSettings::read(&sink.sink_type).is_ok_and(|own| own.writes_locations(&sink))
                 || query::sink_decoding(&view, org, &sink.sink_id)?.is_on();
         }
         Ok(Some((newest, is_needed)))

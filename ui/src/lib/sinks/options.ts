@@ -73,6 +73,16 @@ const OF_KIND: Record<string, Option[] | undefined> = {
     text('nats/domain', 'JetStream domain'),
     text('nats/max_bytes', 'Max size of a new stream', { unit: 'bytes' }),
   ],
+  Postgres: [
+    {
+      ...check(
+        'devices',
+        'Also keep a table of devices',
+        'It has the labels and the state of each device, and links locations to them.',
+      ),
+      advanced: false,
+    },
+  ],
   File: [
     check('file/partitioned', 'Write compressed files in collection=…/date=…/ folders'),
     text('file/retention_ms', 'Delete files after', { unit: 'milliseconds', placeholder: 'never' }),

@@ -3,7 +3,7 @@
 use peat_gateway_api_types::EventOptions;
 use peat_gateway_state::record::Redaction;
 
-/// Describes each way in which a destination may learn more about a field than under the old settings.
+/// Describes each way in which a destination may learn more about a field or a device than under the old settings.
 pub fn exposures(
     old: &Redaction,
     old_options: &EventOptions,
@@ -44,6 +44,9 @@ pub fn exposures(
                 .iter()
                 .map(|field| format!("exposes the field '{field}', which currently isn't kept")),
         ),
+    }
+    if new_options.devices && !old_options.devices {
+        found.push("exposes the devices, with their labels and states".to_owned());
     }
     found
 }

@@ -66,6 +66,7 @@ pub(super) fn delivery(sequence: u64) -> Delivery {
         is_dead_letter: false,
         kind: "change",
         unjournaled: None,
+        location: Default::default(),
     }
 }
 

@@ -134,7 +134,9 @@ impl Format {
 pub(super) fn is_deletion(content: &StoredContent) -> bool {
     match content {
         StoredContent::Deleted => true,
-        StoredContent::Document(_) | StoredContent::Inconsistent => false,
+        StoredContent::Document(_) | StoredContent::Located(_, _) | StoredContent::Inconsistent => {
+            false
+        }
         StoredContent::Event(body) => serde_json::from_slice(body)
             .is_ok_and(|event: Plain| event.kind == EventKind::Tombstone.word()),
     }

@@ -151,6 +151,7 @@ fn delivery(document: &str) -> Delivery {
         is_dead_letter: false,
         kind: "change",
         unjournaled: None,
+        location: Default::default(),
     }
 }
 

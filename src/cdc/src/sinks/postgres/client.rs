@@ -3,24 +3,28 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use peat_gateway_state::ids::{AppId, OrgId};
-use peat_gateway_state::record::Payload;
+use peat_gateway_state::record::SinkFilter;
 use serde_json::json;
 use tokio::sync::mpsc;
 
 use super::config::PostgresSink;
 use super::connector::Connector;
+use super::devices::{Compared, DeviceTable};
 use super::documents::{Event, Writer};
 use super::fence::Fence;
+use super::locations::{self, Fields, Usage};
 use super::monitor::{Monitor, Written};
 use super::positions::{self, Key};
+use super::relocation::Relocation;
 use super::sql::{Sql, outage};
-use super::tables::{Catalog, Prepared};
+use super::tables::{Catalog, Prepared, Wanted};
 use super::text::Charset;
 use super::{erasures, migration, read_back};
+use crate::location::Locator;
 use crate::sinks::session::Server;
 use crate::sinks::{
-    Delivery, Destination, Documents, Failure, Invalid, Open, OpenContext, PRESENCE_KIND, Receipt,
-    Stored, TEST_KIND,
+    Delivery, Destination, Documents, Failure, Invalid, Locate, Open, OpenContext, PRESENCE_KIND,
+    Receipt, Stored, TEST_KIND,
 };
 
 struct Database {
@@ -28,8 +32,12 @@ struct Database {
     schema: String,
     org: OrgId,
     writer: String,
-    payload: Payload,
+    wanted: Wanted,
+    filter: SinkFilter,
     documents: Documents,
+    locate: Option<Locate>,
+    locator: Option<Arc<Locator>>,
+    devices: DeviceTable,
     /// `None` if the destination can't be repaired.
     monitor: Option<Monitor>,
     /// `None` outside delivery.
@@ -41,8 +49,10 @@ struct Database {
 struct Connection {
     sql: Sql,
     tables: Prepared,
-    /// Whether every row was found to have its collection.
+    /// Whether every row was found to have its collection and its location.
     is_filled: bool,
+    devices: Compared,
+    relocation: Relocation,
     /// Whether a check has found no erased content since the latest erasure.
     is_erasure_checked: bool,
 }
@@ -54,7 +64,15 @@ impl Open for PostgresSink {
             schema: self.schema.clone(),
             org: context.org.clone(),
             writer: context.writer.clone(),
-            payload: context.payload,
+            wanted: Wanted {
+                payload: context.payload,
+                locations: context.locate.is_some(),
+                devices: context.devices.is_some(),
+            },
+            filter: context.filter.clone(),
+            locate: context.locate.clone(),
+            locator: context.locator.clone(),
+            devices: DeviceTable::new(context),
             documents: Arc::clone(&context.documents),
             monitor: Monitor::new(context, &self.schema),
             fence: context.lineage.as_ref().map(|lineage| Fence::new(lineage, context.epoch)),
@@ -76,7 +94,14 @@ impl Server for Database {
             fence.end_former(&sql).await;
         }
         let tables = self.prepare(&sql).await.map_err(outage)?;
-        Ok(Connection { sql, tables, is_filled: false, is_erasure_checked: false })
+        Ok(Connection {
+            sql,
+            tables,
+            is_filled: false,
+            devices: Compared::never(),
+            relocation: Relocation::default(),
+            is_erasure_checked: false,
+        })
     }
 
     async fn write(
@@ -91,7 +116,8 @@ impl Server for Database {
             (batch.iter().filter(|delivery| ![TEST_KIND, PRESENCE_KIND].contains(&delivery.kind)))
                 .map(|delivery| Event { delivery, key: charset.key(delivery.document.as_str()) })
                 .collect();
-        let bodies = bodies(batch, &charset);
+        let locate = self.locate.as_ref().filter(|_| tables.locations == Usage::Written);
+        let bodies = bodies(batch, &charset, locate.is_some());
         let watched = if let Some(monitor) = &self.monitor {
             Some((monitor, monitor.begin(sql, &events).await.map_err(outage)?))
         } else {
@@ -117,6 +143,8 @@ impl Server for Database {
             charset: &charset,
             accepts_repairs: self.monitor.is_none(),
             has_collection: tables.with_collection.contains(&"documents"),
+            locations: tables.locations,
+            locate,
         };
         let written = Written { events: added, documents: writer.write(&events).await? };
         if let Some((monitor, intact)) = watched {
@@ -147,6 +175,17 @@ impl Server for Database {
             connection.is_erasure_checked = warning.is_none();
             warnings.extend(warning);
         }
+        let charset = self.charset();
+        let Connection { sql, tables, devices, relocation, .. } = connection;
+        if let Some(locator) = self.locator.as_ref().filter(|_| tables.locations == Usage::Written)
+        {
+            let step = relocation.step(sql, self.org.as_str(), locator, &charset);
+            warnings.extend(Box::pin(step).await.map_err(outage)?);
+        }
+        if devices.is_due() {
+            *devices = Box::pin(self.devices.check(sql, tables, &charset)).await?;
+        }
+        warnings.extend(devices.warning.clone());
         Ok(warnings)
     }
 
@@ -157,7 +196,13 @@ impl Server for Database {
         found: mpsc::Sender<Stored>,
     ) -> Result<(), Failure> {
         let charset = self.charset();
-        read_back::send_all(&connection.sql, &self.org, &charset, found).await.map_err(outage)
+        let Connection { sql, tables, .. } = &*connection;
+        let with_locations = tables.locations == Usage::Written;
+        read_back::send_all(sql, &self.org, &charset, with_locations, found).await.map_err(outage)
+    }
+
+    async fn write_devices(&self, connection: &mut Connection) -> Result<(), Failure> {
+        self.devices.write(&connection.sql, &connection.tables, &self.charset()).await
     }
 
     fn storable(&self, document: String) -> String {
@@ -170,14 +215,21 @@ impl Database {
         &self,
         connection: &mut Connection,
     ) -> Result<Vec<String>, Failure> {
-        let Connection { sql, tables, is_filled, .. } = connection;
+        let Connection { sql, tables, is_filled, devices, .. } = connection;
         if tables.is_outdated(sql).await? {
             *tables = Box::pin(self.prepare(sql)).await?;
             *is_filled = false;
+            *devices = Compared::never();
         }
         let unchecked = if *is_filled { &[] } else { &tables.with_collection[..] };
-        let unfilled =
+        let mut unfilled =
             migration::unfilled_warnings(sql, &tables.schema, self.org.as_str(), unchecked).await?;
+        if !*is_filled && tables.locations == Usage::Written {
+            let charset = self.charset();
+            unfilled.extend(
+                locations::unlocated_warning(sql, &self.org, &self.filter, &charset).await?,
+            );
+        }
         *is_filled = unfilled.is_empty();
         Ok([tables.warnings.clone(), unfilled].concat())
     }
@@ -190,7 +242,7 @@ impl Database {
         }
         let charset = Arc::new(catalog.charset(sql).await?);
         *self.charset.lock().unwrap_or_else(PoisonError::into_inner) = charset;
-        catalog.prepare(sql, self.payload).await
+        catalog.prepare(sql, self.wanted).await
     }
 
     fn charset(&self) -> Arc<Charset> {
@@ -199,7 +251,7 @@ impl Database {
 }
 
 /// Returns a batch as a JSON array that the database can store.
-fn bodies(batch: &[Delivery], charset: &Charset) -> String {
+fn bodies(batch: &[Delivery], charset: &Charset, with_locations: bool) -> String {
     let mut array = String::from("[");
     for (index, event) in batch.iter().enumerate() {
         if index > 0 {
@@ -211,6 +263,11 @@ fn bodies(batch: &[Delivery], charset: &Charset) -> String {
             // `jsonb` keeps the last of two fields with the same name.
             array.pop();
             array += &format!(",\"document_id\":{}}}", json!(key));
+        }
+        if with_locations {
+            let fields = json!(Fields::new(&key, event.location)).to_string();
+            array.pop();
+            array.extend([",", fields.trim_start_matches('{')]);
         }
     }
     array + "]"

@@ -13,9 +13,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_json::value::RawValue;
 
+use super::locations::{Fields, Usage};
 use super::sql::{Sql, column};
 use super::text::Charset;
-use crate::sinks::{Delivery, Documents, Failure, FailureClass};
+use crate::sinks::{Delivery, Documents, Failure, FailureClass, Locate};
 
 /// No more documents are loaded for a statement once it reaches this size. The rest are written in the same
 /// transaction.
@@ -25,7 +26,7 @@ const OUTDATED: &str = "
     SELECT app_id, document_id FROM json_to_recordset($2::json) AS sent (app_id text, document_id text, sequence bigint)
     WHERE sent.sequence > coalesce((
         SELECT content_sequence FROM {schema}.documents kept
-        WHERE (kept.org_id, kept.app_id, kept.document_id) = ($1, sent.app_id, sent.document_id)), 0)";
+        WHERE (kept.org_id, kept.app_id, kept.document_id) = ($1, sent.app_id, sent.document_id) {is_located}), 0)";
 
 /// Never replaces newer content, unless `$3` is true. Content of the same age is replaced if it was altered. Older
 /// rows are also filtered out before the insert, so that constraints and triggers don't see them.
@@ -36,7 +37,7 @@ const CONTENTS: &str = "
            content IS NULL, content::jsonb {value}
     FROM json_to_recordset($2::json) AS sent (
         app_id text, document_id text, sequence bigint, event_id text, content_sequence bigint, modified_ms float8,
-        content text)
+        content text, device_id text, latitude float8, longitude float8, located_ms float8)
     WHERE $3::boolean OR sent.content_sequence >= coalesce((
         SELECT content_sequence FROM {schema}.documents old
         WHERE (old.org_id, old.app_id, old.document_id) = ($1, sent.app_id, sent.document_id)), 0)
@@ -46,7 +47,19 @@ const CONTENTS: &str = "
          {update})
     WHERE $3::boolean OR kept.content_sequence < excluded.content_sequence
        OR kept.content_sequence = excluded.content_sequence
-          AND (kept.deleted, kept.content) IS DISTINCT FROM (excluded.deleted, excluded.content)";
+          AND ((kept.deleted, kept.content) IS DISTINCT FROM (excluded.deleted, excluded.content) {is_moved})";
+
+/// The columns that [`CONTENTS`] may also write, each with its value.
+const COLLECTION: [(&str, &str); 1] = [("collection", "split_part(document_id, ':', 1)")];
+const LOCATION: [(&str, &str); 4] = [
+    ("device_id", "device_id"),
+    ("latitude", "latitude"),
+    ("longitude", "longitude"),
+    ("device_time", "to_timestamp(located_ms / 1000)"),
+];
+const IS_MOVED: &str = "
+    OR (kept.device_id, kept.latitude, kept.longitude, kept.device_time)
+       IS DISTINCT FROM (excluded.device_id, excluded.latitude, excluded.longitude, excluded.device_time)";
 
 const NEWEST_EVENTS: &str = "
     UPDATE {schema}.documents kept SET sequence = sent.sequence, event_id = sent.event_id
@@ -97,6 +110,8 @@ struct Row {
     modified_ms: u64,
     /// The content as JSON; `None` if the document is deleted.
     content: Option<String>,
+    #[serde(flatten)]
+    location: Option<Fields>,
 }
 
 /// The parts of an event that may hold its document, as raw JSON so that numbers don't lose precision.
@@ -119,6 +134,9 @@ pub(super) struct Writer<'w> {
     pub(super) accepts_repairs: bool,
     /// Whether the sink can write the column `collection`.
     pub(super) has_collection: bool,
+    pub(super) locations: Usage,
+    /// Set if `locations` is [`Usage::Written`].
+    pub(super) locate: Option<&'w Locate>,
 }
 
 impl Writer<'_> {
@@ -138,7 +156,8 @@ impl Writer<'_> {
         for event in newest.into_values() {
             let mut row = Row::without_content(event);
             names.push(row.clone());
-            let Delivery { is_dead_letter, kind, .. } = *event.delivery;
+            let Delivery { is_dead_letter, kind, location, .. } = *event.delivery;
+            row.location = self.locate.map(|_| Fields::new(&event.key, location));
             if !row.fill_from(event.delivery, self.charset) {
                 patched.push((event.delivery.clone(), row));
             } else if self.accepts_repairs && is_dead_letter && kind != EventKind::Change.word() {
@@ -185,7 +204,10 @@ impl Writer<'_> {
         }
         let names = json!(pending.iter().map(|(_, row)| row).collect::<Vec<_>>()).to_string();
         let mut outdated = BTreeSet::<(String, String)>::new();
-        for row in self.sql.query("read documents", OUTDATED, &[self.org.as_str(), &names]).await? {
+        // Another sink may have written this content without its location.
+        let is_located = if self.locate.is_some() { "AND kept.device_id IS NOT NULL" } else { "" };
+        let query = OUTDATED.replace("{is_located}", is_located);
+        for row in self.sql.query("read documents", &query, &[self.org.as_str(), &names]).await? {
             outdated.insert((column(&row, 0)?, column(&row, 1)?));
         }
         pending
@@ -194,9 +216,12 @@ impl Writer<'_> {
         while !pending.is_empty() {
             let documents = Arc::clone(self.documents);
             let charset = Arc::clone(self.charset);
+            let locate = self.locate.cloned();
             let rows;
-            (rows, pending) =
-                blocking(move || Ok((load(&documents, &charset, &mut pending)?, pending))).await?;
+            (rows, pending) = blocking(move || {
+                Ok((load(&documents, locate.as_ref(), &charset, &mut pending)?, pending))
+            })
+            .await?;
             let (ahead, exact): (Vec<_>, Vec<_>) =
                 rows.into_iter().partition(|row| row.content_sequence > row.sequence);
             changes += self.upsert(&exact, false).await?;
@@ -248,19 +273,20 @@ impl Writer<'_> {
         }
         let rows = serde_json::to_string(rows).expect("strings and numbers always serialize");
         let parameters = [self.org.as_str(), &rows, if is_forced { "true" } else { "false" }];
-        let [column, value, update] =
-            [", collection", ", split_part(document_id, ':', 1)", ", excluded.collection"]
-                .map(|text| if self.has_collection { text } else { "" });
-        self.sql
-            .execute(
-                ATTEMPT,
-                &CONTENTS
-                    .replace("{column}", column)
-                    .replace("{value}", value)
-                    .replace("{update}", update),
-                &parameters,
-            )
-            .await
+        let collection = COLLECTION.iter().filter(|_| self.has_collection);
+        let location = LOCATION.iter().filter(|_| self.locations != Usage::Unavailable);
+        let [mut columns, mut values, mut updates] = [const { String::new() }; 3];
+        for (name, value) in collection.chain(location) {
+            columns.extend([", ", name]);
+            values.extend([", ", value]);
+            updates.extend([", excluded.", name]);
+        }
+        let statement = CONTENTS
+            .replace("{column}", &columns)
+            .replace("{value}", &values)
+            .replace("{update}", &updates)
+            .replace("{is_moved}", if self.locate.is_some() { IS_MOVED } else { "" });
+        self.sql.execute(ATTEMPT, &statement, &parameters).await
     }
 }
 
@@ -275,6 +301,7 @@ impl Row {
             content_sequence: *sequence,
             modified_ms: *observed_at,
             content: None,
+            location: None,
         }
     }
 
@@ -296,6 +323,7 @@ impl Row {
 /// proportional to the length of its history.
 fn load(
     documents: &Documents,
+    locate: Option<&Locate>,
     charset: &Charset,
     pending: &mut Vec<(Delivery, Row)>,
 ) -> Result<Vec<Row>, ReadError> {
@@ -311,13 +339,14 @@ fn load(
             modified_ms: now.event.observed_at,
             content: (now.event.kind != EventKind::Tombstone)
                 .then(|| charset.json(&String::from_utf8_lossy(&now.event.patches)).into_owned()),
+            location: locate.map(|locate| Fields::new(&row.document_id, locate(&now.event))),
             ..row
         });
     }
     Ok(rows)
 }
 
-async fn blocking<T: Send + 'static>(
+pub(super) async fn blocking<T: Send + 'static>(
     read: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, Failure> {
     let failed = |cause: String| Failure::down(format!("could not load a document: {cause}"));

@@ -6,7 +6,7 @@
 
 use peat_gateway_state::ids::Epoch;
 
-use super::positions::lineage_token;
+use super::positions::token;
 use super::sql::Sql;
 
 /// `pg_locks` shows a lock's two keys as unsigned numbers. Epochs are compared modulo 2³², as in RFC 1982.
@@ -26,7 +26,7 @@ pub(super) struct Fence {
 impl Fence {
     /// Only the epochs of one lineage are comparable. Both numbers are truncated.
     pub(super) fn new(lineage: &str, epoch: Epoch) -> Self {
-        Self { lineage: lineage_token(lineage) as u32, epoch: epoch.0 as u32 }
+        Self { lineage: token(lineage) as u32, epoch: epoch.0 as u32 }
     }
 
     /// Returns the statement that marks a transaction.

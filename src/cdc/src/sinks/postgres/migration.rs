@@ -9,7 +9,7 @@ use crate::sinks::Failure;
 
 /// Maximum size in bytes of a table, with its indexes, that is rewritten automatically.
 const TABLE_BYTES_MAX: i64 = 256 << 20;
-/// The indexes of `tables.sql`.
+/// The indexes of `tables.sql` that came with the column.
 const INDEXES: [Index; 3] = [
     Index {
         table: "events",
@@ -38,18 +38,28 @@ const COLLECTION: &str = "split_part(document_id, ':', 1)";
 
 /// Fills the new column of one table, and builds its indexes, if it can.
 pub(super) async fn complete(sql: &Sql, table: &str) -> Result<(), Failure> {
-    let name = format!("{}.{table}", sql.quoted);
-    let bytes: i64 = column(&sql.query_one("measure a table", SIZE, &[&name]).await?, 0)?;
     // Unlike an `UPDATE`, a rewrite fires no triggers.
-    let script = format!(
-        "SET LOCAL lock_timeout = '2s'; SET LOCAL statement_timeout = '6s';
-         ALTER TABLE {name} ALTER collection TYPE text USING {COLLECTION};{}",
+    let statements = format!(
+        "ALTER TABLE {{schema}}.{table} ALTER collection TYPE text USING {COLLECTION};{}",
         indexes(&sql.quoted, table, "")
     );
+    alter_if_small(sql, table, &statements).await
+}
+
+/// Runs statements that block a table, unless it is large or they take long.
+pub(super) async fn alter_if_small(
+    sql: &Sql,
+    table: &str,
+    statements: &str,
+) -> Result<(), Failure> {
+    let name = format!("{}.{table}", sql.quoted);
+    let bytes: i64 = column(&sql.query_one("measure a table", SIZE, &[&name]).await?, 0)?;
+    let script =
+        format!("SET LOCAL lock_timeout = '2s'; SET LOCAL statement_timeout = '6s'; {statements}");
     if bytes <= TABLE_BYTES_MAX
         && let Err(failure) = sql.script("rewrite it", &script).await
     {
-        tracing::info!(table = name, %failure, "could not fill the column collection of a Postgres table");
+        tracing::info!(table = name, %failure, "could not fill or index a new column of a Postgres table");
     }
     Ok(())
 }

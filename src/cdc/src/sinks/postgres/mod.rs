@@ -7,6 +7,8 @@
 //! The primary key of `events` discards redeliveries, and a row of `documents` never takes older content. The position
 //! serves only to notice that the database has lost something (`monitor`). A document's row is never built from
 //! patches, so it is complete even if the sink was created after the document.
+//!
+//! `locations` are further columns of both tables. `devices` is a copy of the inventory, and is written apart from events.
 
 #[cfg(feature = "postgres")]
 mod checkpoint;
@@ -17,6 +19,8 @@ mod connection_string;
 #[cfg(feature = "postgres")]
 mod connector;
 #[cfg(feature = "postgres")]
+mod devices;
+#[cfg(feature = "postgres")]
 mod documents;
 #[cfg(feature = "postgres")]
 mod erasures;
@@ -25,7 +29,11 @@ mod errors;
 #[cfg(feature = "postgres")]
 mod event_gaps;
 #[cfg(feature = "postgres")]
+mod extensions;
+#[cfg(feature = "postgres")]
 mod fence;
+#[cfg(feature = "postgres")]
+mod locations;
 #[cfg(feature = "postgres")]
 mod migration;
 #[cfg(feature = "postgres")]
@@ -37,6 +45,8 @@ mod positions;
 mod read_back;
 #[cfg(feature = "postgres")]
 mod reader;
+#[cfg(feature = "postgres")]
+mod relocation;
 #[cfg(feature = "postgres")]
 mod sql;
 #[cfg(feature = "postgres")]

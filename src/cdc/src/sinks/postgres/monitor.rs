@@ -80,7 +80,7 @@ impl Monitor {
     /// Returns `None` for a destination that can't be repaired.
     pub(super) fn new(context: &OpenContext<'_>, schema: &str) -> Option<Self> {
         let (own, ancestry) = crate::lineage::split(context.lineage.as_ref()?);
-        let lineage = positions::lineage_token(own);
+        let lineage = positions::token(own);
         let committed = (context.checkpoint.as_ref())
             .and_then(|text| serde_json::from_str::<Checkpoint>(text).ok())
             .filter(|checkpoint| checkpoint.schema == schema);

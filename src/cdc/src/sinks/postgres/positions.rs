@@ -9,6 +9,7 @@
 //! | `ORG:family` | If that lineage began with a restore, a token for the cluster that it descends from. |
 //! | `ORG:takeover` | A token for the latest unrelated lineage that was replaced, -1 after a restore, or 0 once no rows from before remain. |
 //! | `ORG:retired:LINEAGE` | -1 if another lineage has replaced this one. |
+//! | `ORG:rules` | A token for the policies by which the positions in `documents` were found, or 0 if none names their fields. |
 //!
 //! A missing row reads as 0. Tokens are negative, so that they aren't mistaken for sequences.
 
@@ -46,6 +47,7 @@ pub(super) enum Key<'k> {
     Family(&'k str),
     Takeover(&'k str),
     Retired(&'k str, i64),
+    Rules(&'k str),
 }
 
 impl Key<'_> {
@@ -59,6 +61,7 @@ impl Key<'_> {
             Key::Family(org) => format!("{org}:family"),
             Key::Takeover(org) => format!("{org}:takeover"),
             Key::Retired(org, lineage) => format!("{org}:retired:{lineage:x}"),
+            Key::Rules(org) => format!("{org}:rules"),
         }
     }
 }
@@ -100,8 +103,8 @@ pub(super) fn random_token() -> i64 {
     fastrand::i64(..-1)
 }
 
-/// Returns the token for a lineage.
-pub(super) fn lineage_token(lineage: &str) -> i64 {
-    let digest = sha256::digest(lineage);
+/// Returns the token for a text, such as a lineage.
+pub(super) fn token(text: &str) -> i64 {
+    let digest = sha256::digest(text);
     digest.iter().take(8).fold(0, |token, byte| (token << 8) | i64::from(*byte)) | i64::MIN
 }

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use peat_gateway_state::record::Payload;
 use tokio_postgres::error::SqlState;
 
+use super::extensions::Extensions;
+use super::locations::{self, Usage};
 use super::sql::{Sql, column};
 use super::text::Charset;
 use super::{migration, positions};
@@ -26,7 +28,7 @@ const REQUIRED: [(&str, &str); 3] = [
 ];
 
 /// Columns that tables created by earlier releases lack, with their types.
-type Added = &'static [(&'static str, &'static str)];
+pub(super) type Added = &'static [(&'static str, &'static str)];
 const COLLECTION: Added = &[("collection", "text")];
 const PROVENANCE: Added =
     &[("received_from", "text"), ("diverged", "boolean"), ("versions", "jsonb")];
@@ -40,15 +42,18 @@ const SESSION: &str = "
 
 const COLUMNS: &str = "
     SELECT relname::text, attname::text, has_column_privilege(attrelid, attnum, 'INSERT')
-               AND (attname <> 'collection' OR relname <> 'documents' OR has_column_privilege(attrelid, attnum, 'UPDATE')),
+               AND (attname NOT IN ('collection', 'device_id', 'latitude', 'longitude', 'device_time')
+                    OR relname <> 'documents' OR has_column_privilege(attrelid, attnum, 'UPDATE')),
            has_any_column_privilege(attrelid, 'SELECT') AND has_any_column_privilege(attrelid, 'INSERT')
-               AND (relname = 'events' OR has_any_column_privilege(attrelid, 'UPDATE')),
-           attname = 'collection' AND (attgenerated <> '' OR atttypid <> 'text'::regtype)
+               AND (relname = 'events' OR has_any_column_privilege(attrelid, 'UPDATE'))
+               AND (relname <> 'devices' OR has_table_privilege(attrelid, 'DELETE')),
+           CASE WHEN attgenerated = '' THEN format_type(atttypid, NULL) END, pg_has_role(relowner, 'USAGE')
     FROM pg_attribute JOIN pg_class ON pg_class.oid = attrelid JOIN pg_namespace ON pg_namespace.oid = relnamespace
-    WHERE nspname = $1 AND relname IN ('events', 'documents', 'positions') AND attnum > 0 AND NOT attisdropped";
+    WHERE nspname = $1 AND relname IN ('events', 'documents', 'positions', 'devices', 'locations', 'tracks')
+      AND attnum > 0 AND NOT attisdropped";
 
 /// Makes sinks that start at the same time create the tables one after the other. The key is "peat" in ASCII.
-const LOCK_CREATION: &str = "SELECT pg_advisory_xact_lock(1885692276)";
+pub(super) const LOCK_CREATION: &str = "SELECT pg_advisory_xact_lock(1885692276)";
 
 const CHARACTERS: &str = "
     SELECT convert_from(decode($1, 'hex'), current_setting('server_encoding')::name)";
@@ -62,21 +67,31 @@ const EVENTS: &str = "
     FROM jsonb_to_recordset($1::jsonb) AS sent (
         sequence bigint, event_id text, org_id text, app_id text, document_id text, document_sequence bigint, kind text,
         change_hash text, actor_id text, timestamp_ms float8, patches jsonb,
-        received_from text, diverged boolean, versions jsonb, op text, before jsonb, after jsonb),
-        split_part(document_id, ':', 1) AS collection
+        received_from text, diverged boolean, versions jsonb, op text, before jsonb, after jsonb,
+        device_id text, latitude float8, longitude float8, located_ms float8),
+        split_part(document_id, ':', 1) AS collection, to_timestamp(located_ms / 1000) AS device_time
     WHERE NOT sequence = ANY ($2::bigint[])
     ON CONFLICT DO NOTHING";
 
 /// What the server's catalog reports about the sink's schema. Names are quoted for use in a remedy.
 pub(super) struct Catalog {
-    user: String,
+    pub(super) user: String,
     database: String,
-    schema: String,
+    pub(super) schema: String,
     /// Whether the user may use the schema; `None` if it doesn't exist.
     has_usage: Option<bool>,
     encoding: String,
     is_single_byte: bool,
-    tables: BTreeMap<String, Table>,
+    /// The tables and views.
+    pub(super) tables: BTreeMap<String, Table>,
+}
+
+/// What a sink's settings ask it to write.
+#[derive(Clone, Copy)]
+pub(super) struct Wanted {
+    pub(super) payload: Payload,
+    pub(super) locations: bool,
+    pub(super) devices: bool,
 }
 
 /// What the sink writes to its tables.
@@ -87,27 +102,46 @@ pub(super) struct Prepared {
     pub(super) with_collection: Vec<&'static str>,
     /// The columns of `events` besides `patches` that can have a document's content, with any payload.
     pub(super) content_columns: Vec<&'static str>,
+    pub(super) locations: Usage,
+    /// Why the sink can't write the table `devices`, if it can't.
+    pub(super) devices: Result<(), String>,
     /// The columns that it can't write, with their remedies.
     pub(super) warnings: Vec<String>,
     /// The schema as a remedy spells it.
     pub(super) schema: String,
+    wanted: Wanted,
     tables: BTreeMap<String, Table>,
 }
 
 impl Prepared {
-    /// Whether someone may have followed a warning's remedy since.
+    /// Whether someone may have followed a warning's remedy since, or has added or dropped what events don't need.
     pub(super) async fn is_outdated(&self, sql: &Sql) -> Result<bool, Failure> {
-        Ok(!self.warnings.is_empty() && Catalog::read(sql).await?.tables != self.tables)
+        let is_watched = !self.warnings.is_empty() || self.wanted.locations || self.wanted.devices;
+        Ok(is_watched && Catalog::read(sql).await?.tables != self.tables)
     }
 }
 
 #[derive(Default, PartialEq)]
-struct Table {
+pub(super) struct Table {
     /// Each column, and whether the user may insert into it.
-    columns: BTreeMap<String, bool>,
-    is_granted: bool,
+    pub(super) columns: BTreeMap<String, bool>,
+    /// The type of each column that isn't generated.
+    pub(super) plain_types: BTreeMap<String, String>,
+    pub(super) is_granted: bool,
+    pub(super) is_owned: bool,
+}
+
+impl Table {
     /// Whether `collection` is generated, or is a column of the owner's with another type.
-    has_own_collection: bool,
+    fn has_own_collection(&self) -> bool {
+        self.columns.contains_key("collection")
+            && self.plain_types.get("collection").is_none_or(|kind| kind != "text")
+    }
+}
+
+/// Returns the statements of `tables.sql`.
+pub(super) fn statements() -> impl Iterator<Item = &'static str> {
+    TABLES.split_inclusive(";\n")
 }
 
 impl Catalog {
@@ -119,7 +153,10 @@ impl Catalog {
             let table = tables.entry(column(&row, 0)?).or_default();
             table.columns.insert(column(&row, 1)?, column(&row, 2)?);
             table.is_granted = column(&row, 3)?;
-            table.has_own_collection |= column::<bool>(&row, 4)?;
+            if let Some(kind) = column(&row, 4)? {
+                table.plain_types.insert(column(&row, 1)?, kind);
+            }
+            table.is_owned = column(&row, 5)?;
         }
         Ok(Self {
             user: column(&session, 0)?,
@@ -138,11 +175,7 @@ impl Catalog {
     }
 
     /// Creates what is missing.
-    pub(super) async fn prepare(
-        mut self,
-        sql: &Sql,
-        payload: Payload,
-    ) -> Result<Prepared, Failure> {
+    pub(super) async fn prepare(mut self, sql: &Sql, wanted: Wanted) -> Result<Prepared, Failure> {
         // Checked first, so that an unrelated table named `events` isn't altered.
         self.check_tables()?;
         if self.missing_table().is_some() {
@@ -157,7 +190,7 @@ impl Catalog {
                 "events are written without the columns received_from, diverged and versions: {reason}"
             )),
         }
-        if payload == Payload::State {
+        if wanted.payload == Payload::State {
             self.add_columns(sql, "events", IMAGES).await?.map_err(|reason| {
                 Failure::down(format!(
                     "the state payload needs the columns op, before and after: {reason}"
@@ -167,7 +200,7 @@ impl Catalog {
         }
         let mut with_collection = Vec::new();
         for name in ["events", "documents"] {
-            let Some(table) = self.tables.get(name).filter(|table| !table.has_own_collection)
+            let Some(table) = self.tables.get(name).filter(|table| !table.has_own_collection())
             else {
                 continue;
             };
@@ -188,19 +221,29 @@ impl Catalog {
             }
         }
         added.extend(COLLECTION.iter().filter(|_| with_collection.contains(&"events")));
+        let Extensions { locations, devices, warning } = Box::pin(self.extend(sql, wanted)).await?;
+        warnings.extend(warning);
+        added.extend(locations::COLUMNS.iter().filter(|_| locations == Usage::Written));
         let exists = |name: &&str| {
             added.iter().any(|(new, _)| new == name)
                 || self.tables.get("events").is_some_and(|table| table.columns.contains_key(*name))
         };
-        let content_columns = ["versions", "before", "after"].into_iter().filter(exists).collect();
+        let mut content_columns =
+            Vec::from_iter(["versions", "before", "after"].into_iter().filter(exists));
+        if self.tables.get("events").is_some_and(Table::has_locations) {
+            content_columns.extend(locations::CONTENT_COLUMNS);
+        }
         let added: Vec<_> = added.iter().flat_map(|(name, _)| [", ", name]).collect();
         let insert_events = EVENTS.replace("{added}", &added.concat());
         Ok(Prepared {
             insert_events,
             with_collection,
             content_columns,
+            locations,
+            devices,
             warnings,
             schema: self.schema,
+            wanted,
             tables: self.tables,
         })
     }
@@ -272,11 +315,12 @@ impl Catalog {
         }
         // A table that remains may lack the indexed column, or be too large to index here.
         let tables = &Self::read(sql).await?.tables;
-        let remains = |line: &&str| {
-            tables.keys().any(|name| line.contains(&format!(" ON {{schema}}.{name} ")))
-        };
-        let statements: Vec<&str> = TABLES.lines().filter(|line| !remains(line)).collect();
-        let script = format!("{create_schema} {}", statements.join("\n"));
+        let missing =
+            REQUIRED.map(|(name, _)| name).into_iter().filter(|name| !tables.contains_key(*name));
+        let names: Vec<String> = missing.map(|name| format!(" {{schema}}.{name} (")).collect();
+        let needed =
+            statements().filter(|statement| names.iter().any(|name| statement.contains(name)));
+        let script = format!("{create_schema} {}", String::from_iter(needed));
         sql.try_script(&script).await?.map_err(|error| {
             let failure = sql.failure("create the tables", &error);
             if error.code() != Some(&SqlState::INSUFFICIENT_PRIVILEGE) {
@@ -291,7 +335,7 @@ impl Catalog {
     }
 
     /// Adds columns to a table if it lacks them. The inner error explains why the sink can't write them.
-    async fn add_columns(
+    pub(super) async fn add_columns(
         &mut self,
         sql: &Sql,
         table: &str,

@@ -54,7 +54,7 @@ pub(super) struct Restored {
 
 impl From<Ancestry<'_>> for Restored {
     fn from(Ancestry { parent, family, head }: Ancestry<'_>) -> Self {
-        let [parent, family] = [parent, family].map(positions::lineage_token);
+        let [parent, family] = [parent, family].map(positions::token);
         Self {
             parent,
             family,

@@ -116,6 +116,7 @@ fn delivery() -> Delivery {
         is_dead_letter: false,
         kind: "change",
         unjournaled: None,
+        location: Default::default(),
     }
 }
 
