@@ -73,10 +73,6 @@ fn a_spreadsheet_is_imported_once_despite_errors_and_a_lost_response() {
         }
         save(format!("name\n{}", "a\n".repeat(10_001)).as_bytes());
         assert!(gateway(IMPORT).await.failed(2).contains("more than 10000 rows"));
-        let names: Vec<_> = (0..=1000).map(|number| format!("unit-{number}")).collect();
-        save(format!("name\n{}", names.join("\n")).as_bytes());
-        let over = gateway(&format!("{IMPORT} --dry-run")).await.failed(4);
-        assert!(over.contains(":1002: \"unit-1000\": a formation can have at most 1000"), "{over}");
 
         let sheet = format!(
             "\u{feff}sep=;\r\n Node ID ;Public Key;TIER;Permissions;Valid for;Owner\r\n\

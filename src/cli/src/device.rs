@@ -277,6 +277,9 @@ async fn list(
 ) -> Result<(), Failure> {
     let response = context.client.list(requests::list_devices(org, app).query(selector)).await?;
     let all: Vec<DevicePresenceView> = response.decode()?;
+    if all.is_empty() && selector.selector.is_some() {
+        device_labels::explain_no_match(&context.client, org, app).await?;
+    }
     let listed = all.iter().filter(|device| {
         state.as_ref().is_none_or(|state| state.eq_ignore_ascii_case(&device.state))
     });

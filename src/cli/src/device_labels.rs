@@ -1,5 +1,7 @@
 //! `device label` and `device remove`: a formation's inventory.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use peat_gateway_api_types::query::ListQuery;
 use peat_gateway_api_types::{DeviceLabels, InventoryUpdate, PresenceUpdate};
@@ -58,6 +60,14 @@ pub(crate) async fn remove(
         }
     }
     client.send(requests::remove_device(org, app, device)).await.map(drop)
+}
+
+/// Prints the labels that a formation's devices have, because a selector that misspells one matches nothing.
+pub(crate) async fn explain_no_match(client: &Client, org: &str, app: &str) -> Result<(), Error> {
+    let devices = client.list(requests::list_devices(org, app)).await?.decode()?;
+    let names = BTreeSet::from_iter(devices.iter().flat_map(|device| device.labels.keys()));
+    eprintln!("note: no device matches the selector; the labels in use are {:?}", Vec::from_iter(names));
+    Ok(())
 }
 
 /// Writes labels for a table, as `device label` takes them.

@@ -1,6 +1,8 @@
 //! An operator's everyday questions: which devices are silent, what is broken, and what the documents say.
 
 #[cfg(feature = "webhook")]
+mod inventory;
+#[cfg(feature = "webhook")]
 mod notifiers;
 #[cfg(feature = "webhook")]
 mod presence;

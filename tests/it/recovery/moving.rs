@@ -78,6 +78,8 @@ fn an_organization_moves_under_load_with_a_crash_at_each_step() {
             DEVICES.iter().all(|name| all.to_string().contains(&format!("orders:{name}")))
         })
         .await;
+        site.json("device label field north team=north");
+        site.json("device label field spare team=north --add");
         let certificates =
             site.cluster.any().read("/orgs/acme/formations/field/certificates").await;
 
@@ -141,6 +143,11 @@ fn an_organization_moves_under_load_with_a_crash_at_each_step() {
             moved.read("/orgs/acme/formations/field/certificates").await,
             certificates,
             "a device enrolled again"
+        );
+        let labeled = moved.read("/orgs/acme/formations/field/devices?selector=team%20pr").await;
+        assert_eq!(
+            json!([labeled[0]["node_id"], labeled[1]["state"]]),
+            json!(["north", "not_enrolled"])
         );
         assert_eq!(moved.read("/orgs").await.as_array().unwrap().len(), 1);
         let chain = moved.read("/orgs/acme/audit?limit=1000").await;

@@ -37,6 +37,11 @@ impl Inventory {
         Ok(Self { devices })
     }
 
+    /// Whether the formation has a device of this name.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.devices.contains_key(name)
+    }
+
     /// Whether the formation has a device of this name that isn't only listed.
     pub(super) fn has_key(&self, name: &str) -> bool {
         self.devices.get(name).is_some_and(|known| known.has_key)

@@ -110,8 +110,8 @@ pub(crate) async fn run(
         };
         let needs_credential =
             matches!(action, Action::CreateToken { .. } | Action::IssueCertificate(_));
-        let listed =
-            || Action::Skip("listed", "pass --results to create its credential".to_owned());
+        let status = if inventory.has(&device.name) { "unchanged" } else { "listed" };
+        let listed = || Action::Skip(status, "pass --results to create its credential".to_owned());
         steps.push((
             device,
             if needs_credential && !creates_credentials { listed() } else { action },

@@ -1,5 +1,7 @@
 //! The states of devices without certificates, on a virtual clock.
 
+mod inventory;
+
 use automerge::AutoCommit;
 use peat_gateway_api_types::{FormationPresence, PresenceUpdate, RotationBody};
 use peat_gateway_host::clock::unix_ms;

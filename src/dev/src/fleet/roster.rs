@@ -12,6 +12,9 @@ pub(super) const RELAY: &str = "relay-1";
 /// Minimum interval between two writes on the slow link. Each write restarts an exchange of several round trips.
 const SLOW_LINK_PERIOD_MIN: Duration = Duration::from_secs(2);
 
+/// A device that is listed, and never switched on.
+pub(super) const SPARE: &str = "truck-4";
+
 /// How a device reaches the gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Link {
@@ -82,6 +85,12 @@ impl Member {
         format!("{COLLECTION}:{}", self.name)
     }
 
+    /// Returns what the inventory says about the device. Its team is that of the side of the town on which it starts.
+    pub(super) fn labels(&self) -> [(&'static str, &'static str); 2] {
+        let is_north = self.route.waypoints.first().is_some_and(|(_, north)| *north > 0);
+        [("team", if is_north { "north" } else { "south" }), ("type", self.kind)]
+    }
+
     /// Returns the interval between the device's writes if the fleet writes `rate` changes per second, unless that is 0.
     pub(super) fn period(&self, rate: u32) -> Option<Duration> {
         let devices = ROSTER.len() as u32;
@@ -117,6 +126,7 @@ pub(super) fn report(device: usize, time_s: f64, sequence: u64) -> Map<String, V
         ("speed", json!(fix.speed)),
         ("heading", json!(fix.heading)),
         ("sequence", json!(sequence)),
+        ("timestamp", json!((time_s * 1000.0) as u64)),
     ];
     fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }

@@ -6,14 +6,16 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_client::types::statements::{Purpose, statement};
-use peat_gateway_client::types::{EnrollBody, PoliciesBody, PolicyRule, PresenceUpdate};
+use peat_gateway_client::types::{
+    DeviceLabels, EnrollBody, InventoryUpdate, PoliciesBody, PolicyRule, PresenceUpdate,
+};
 use peat_gateway_client::{Error, requests};
 use peat_gateway_crypto::ed25519;
 use peat_gateway_mesh::credentials::Credentials;
 use peat_gateway_mesh::identity::{SecretKey, endpoint_secret};
 use peat_gateway_mesh::node::NodeConfig;
 
-use super::roster::ROSTER;
+use super::roster::{ROSTER, SPARE};
 use super::{Fleet, unix_time_s};
 use crate::DevError;
 use crate::demo::Demo;
@@ -35,6 +37,7 @@ pub(crate) async fn run(demo: &mut Demo, rate: u32) -> Result<(), DevError> {
     let period = ROSTER.iter().filter_map(|member| member.period(rate)).max();
     keep_versions(demo).await?;
     expect_heartbeats(demo, period).await?;
+    list_devices(demo).await?;
     let export = requests::get_mesh_credentials(ORG, FORMATION);
     let exported = step(demo, "fetch the mesh's credentials", export).await?;
     let failed = |source| DevError::Spawn { name: "the fleet".into(), source };
@@ -98,6 +101,26 @@ async fn expect_heartbeats(demo: &mut Demo, period: Option<Duration>) -> Result<
     update.heartbeat_collection = Some(COLLECTION.into());
     let request = requests::update_presence(ORG, FORMATION, &update);
     let result = step(demo, "set the devices' contact interval", request).await;
+    tolerate_rejection(demo, result)
+}
+
+/// Lists and labels the devices that aren't listed yet, so that the user's own labels outlast a restart.
+async fn list_devices(demo: &mut Demo) -> Result<(), DevError> {
+    let known = step(demo, "read the devices", requests::list_devices(ORG, FORMATION)).await?;
+    let is_listed =
+        |name| known.iter().any(|one| one.listed && one.node_id.as_deref() == Some(name));
+    let members = ROSTER.iter().map(|member| (member.name, member.labels()));
+    let all = members.chain([(SPARE, [("team", "north"), ("type", "truck")])]);
+    let devices = all.filter(|(name, _)| !is_listed(*name)).map(|(name, labels)| DeviceLabels {
+        name: name.to_owned(),
+        labels: labels.map(|(label, value)| (label.to_owned(), Some(value.to_owned()))).into(),
+    });
+    let update = InventoryUpdate { devices: devices.collect() };
+    if update.devices.is_empty() {
+        return Ok(());
+    }
+    let result =
+        step(demo, "list the devices", requests::update_inventory(ORG, FORMATION, &update)).await;
     tolerate_rejection(demo, result)
 }
 

@@ -3,7 +3,7 @@
   import { untrack } from 'svelte';
   import { readOnce } from '#lib/api/client.ts';
   import Name from '#lib/components/Name.svelte';
-  import { type Device, deviceName, devicePage } from '#lib/devices/presence.ts';
+  import { type Device, deviceId, deviceName, devicePage } from '#lib/devices/presence.ts';
 
   /** Maximum number of devices whose documents' keys contain this one. The exact match sorts near the top. */
   const CANDIDATES_MAX = 100;
@@ -40,7 +40,7 @@
 
 {#await lookup then device}
   {#if device}
-    <a class="button" href={devicePage({ org_id, app_id }, device.endpoint_id)}>
+    <a class="button" href={devicePage({ org_id, app_id }, deviceId(device))}>
       Device <Name text={deviceName(device)} />
     </a>
   {/if}

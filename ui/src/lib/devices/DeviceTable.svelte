@@ -5,14 +5,18 @@
   import { listQuery } from '#lib/api/listing.ts';
   import { type InFormation, urlOf } from '#lib/api/routes.ts';
   import { session } from '#lib/api/session.svelte.ts';
+  import Filter from '#lib/components/Filter.svelte';
   import Name from '#lib/components/Name.svelte';
   import Notice from '#lib/components/Notice.svelte';
   import State from '#lib/components/State.svelte';
   import Table from '#lib/components/Table.svelte';
   import Time from '#lib/components/Time.svelte';
+  import Labels from '#lib/devices/Labels.svelte';
+  import { SELECTOR_EXAMPLE } from '#lib/devices/labels.ts';
   import {
     type Device,
     STATES,
+    deviceId,
     deviceName,
     devicePage,
     isMuted,
@@ -23,6 +27,7 @@
     unmute,
   } from '#lib/devices/presence.ts';
   import { coordinates, latestValues, readWithUnits, unitOnMap } from '#lib/devices/units.ts';
+  import ClockFault from '#lib/documents/ClockFault.svelte';
   import ActButton from '#lib/forms/ActButton.svelte';
   import { inWords } from '#lib/text/names.ts';
   import { TIME_UNITS, amount, exactQuantity } from '#lib/text/units.ts';
@@ -37,7 +42,7 @@
   }
   let { formation, brief = false }: Props = $props();
   const query = $derived({
-    ...(brief ? { limit: 15 } : { ...listQuery(), limit: 25 }),
+    ...(brief ? { limit: 15 } : { ...listQuery(), ...pickParams('selector'), limit: 25 }),
     sort: param('sort') || 'node_id',
   });
   const readDevices = (units?: true) =>
@@ -48,9 +53,11 @@
   // The columns stay while a search loads or finds only devices without a unit.
   let hadUnits = false;
   const hasUnits = $derived((hadUnits ||= !!source.data?.some(({ unit }) => unit)));
+  let hadLabels = false;
+  const hasLabels = $derived(!brief && (hadLabels ||= !!source.data?.some(({ labels }) => labels)));
   const exportUrl = $derived(
     urlOf('/orgs/{org_id}/formations/{app_id}/device-export', formation, {
-      ...pickParams('q', 'filter', 'sort'),
+      ...pickParams('q', 'filter', 'selector', 'sort'),
       units: (session.may('document:read', formation) && !unitProblem) || undefined,
     }),
   );
@@ -79,12 +86,14 @@
   listing={brief ? undefined : { noun: 'device', sorts, shows }}
   {sorts}
   {source}
-  scrolls={hasUnits}
-  key={({ endpoint_id }) => endpoint_id}
+  filters={brief ? [] : ['selector']}
+  scrolls={hasUnits || hasLabels}
+  key={deviceId}
   columns={[
     'Device',
     'State',
     'Last contact',
+    ...(hasLabels ? ['Labels'] : []),
     ...(hasUnits ? ['Position', 'Latest values'] : []),
     'Relay',
     'Round trip',
@@ -92,15 +101,19 @@
     ...(brief ? [] : ['Interval', '']),
   ]}
   numeric={['Round trip', 'Outstanding', 'Interval']}
-  empty="No devices yet. A device is listed once it has connected, or has a certificate or a heartbeat."
+  empty="No devices yet. A device is listed once it is imported or added, has connected, or has a certificate or a heartbeat."
 >
-  {#snippet controls()}<a class="button" href={exportUrl} download>Export CSV</a>{/snippet}
+  {#snippet controls()}
+    {#if session.may('certificate:read', formation)}
+      <Filter name="selector" label="Selector" placeholder="{SELECTOR_EXAMPLE}, then Enter" onEnter />
+    {/if}
+    <a class="button" href={exportUrl} download>Export CSV</a>{/snippet}
   {#snippet cells(device)}
     {const unit = $derived(device.unit)}
     {const relay = $derived(relayOf(device))}
     {const isConnected = $derived(device.state === 'connected')}
     <td class="name">
-      <a href={devicePage(formation, device.endpoint_id)}><Name text={deviceName(device)} /></a>
+      <a href={devicePage(formation, deviceId(device))}><Name text={deviceName(device)} /></a>
       {#if unit?.callsign && unit.callsign !== device.node_id}<p><Name text={unit.callsign} /></p>{/if}
     </td>
     <td>
@@ -115,6 +128,7 @@
     <td>
       {#if isConnected}now{:else}<Time at={device.last_contact} only="age" />{/if}
     </td>
+    {#if hasLabels}<td class="labels"><Labels {formation} labels={device.labels ?? {}} /></td>{/if}
     {#if hasUnits}
       <td>
         {#if unit?.position}
@@ -123,6 +137,7 @@
           </a>
           <p class="quiet"><Time at={unit.last_modified} only="age" /></p>
         {/if}
+        <ClockFault time={unit?.device_time} />
       </td>
       <td>
         {#each unit ? latestValues(unit).slice(0, ROW_VALUES_MAX) : [] as [path, text] (path)}
@@ -145,7 +160,12 @@
         {exactQuantity(device.interval_ms, TIME_UNITS) || '–'}
         {#if device.has_own_interval}<small>(own)</small>{/if}
       </td>
-      <td><ActButton act={(isMuted(device) ? unmute : mute)(formation, device)} inRow /></td>
+      <td>
+        {#if device.endpoint_id}<ActButton
+            act={(isMuted(device) ? unmute : mute)(formation, device)}
+            inRow
+          />{/if}
+      </td>
     {/if}
   {/snippet}
 </Table>
@@ -160,6 +180,9 @@
   }
   .name {
     min-width: 13ch;
+  }
+  .labels {
+    min-width: 16ch;
   }
   .position,
   .value {

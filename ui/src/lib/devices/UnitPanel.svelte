@@ -4,6 +4,7 @@
   import Name from '#lib/components/Name.svelte';
   import Time from '#lib/components/Time.svelte';
   import { type DeviceUnit, coordinates, latestValues, unitOnMap } from '#lib/devices/units.ts';
+  import ClockFault from '#lib/documents/ClockFault.svelte';
   import VersionExports from '#lib/documents/VersionExports.svelte';
   import { documentPage } from '#lib/documents/address.ts';
 
@@ -26,7 +27,11 @@
       <dt>Position</dt>
       <dd>{unit.position ? coordinates(unit.position, 5) : 'unknown'}</dd>
       <dt>Reported</dt>
-      <dd><Time at={unit.last_modified} /></dd>
+      <dd><Time at={unit.last_modified} /> <ClockFault time={unit.device_time} /></dd>
+      {#if unit.device_time && !unit.device_time.fallback}
+        <dt>Device time</dt>
+        <dd><Time at={unit.device_time.unix_ms} /></dd>
+      {/if}
       <dt>{unit.documents.length > 1 ? 'Documents' : 'Document'}</dt>
       <dd>
         {#each unit.documents as key (key)}

@@ -15,12 +15,24 @@ import { TIME_UNITS, amount, counted, exactQuantity, sumOf } from '#lib/text/uni
 export type Device = Schemas['DevicePresenceView'];
 type Identity = Pick<Device, 'endpoint_id' | 'node_id'>;
 
-export const STATES = ['connected', 'disconnected', 'silent', 'retired', 'never_seen'] as const;
+export const STATES = [
+  'connected',
+  'disconnected',
+  'silent',
+  'retired',
+  'never_seen',
+  'not_enrolled',
+] as const;
 const PERMISSION = 'formation:update';
 
 /** Returns the page of a device, by node ID or endpoint ID. */
 export function devicePage(formation: InFormation, device: string): string {
   return `${formationPage(formation)}/devices/${encodeURIComponent(device)}`;
+}
+
+/** Returns what identifies a device in a URL. One that has yet to enroll has only its name. */
+export function deviceId({ node_id, endpoint_id }: Identity): string {
+  return endpoint_id || (node_id ?? '');
 }
 
 export function deviceName({ node_id, endpoint_id }: Identity): string {
@@ -33,7 +45,7 @@ export function isMuted({ muted_until }: { muted_until?: number | null }): boole
 
 /** Returns the endpoint ID of a device's relay. That scans the documents' keys, so it is skipped if possible. */
 export function readVia(formation: InFormation, { state, endpoint_id }: Device): string | undefined {
-  if (state === 'connected' || state === 'retired') return undefined;
+  if (state === 'connected' || state === 'retired' || !endpoint_id) return undefined;
   const relays = read('/orgs/{org_id}/formations/{app_id}/relays', formation).data;
   return relays?.find((relay) => relay.endpoint_id === endpoint_id)?.via;
 }
@@ -59,22 +71,26 @@ export function presenceSummary(presence: Schemas['FormationPresence']): string 
   const states = [...STATES, 'muted' as const].filter((state) => presence[state]);
   return [
     counted(
-      sumOf(states, (state) => presence[state]),
+      sumOf(states, (state) => presence[state] ?? 0),
       'device',
     ),
     ...states
       .filter((state) => state !== 'disconnected')
-      .map((state) => `${amount(presence[state])} ${inWords(state)}`),
+      .map((state) => `${amount(presence[state] ?? 0)} ${inWords(state)}`),
   ].join(', ');
 }
 
 /** Without a device, changes the formation. */
-function update(formation: InFormation, device: Identity | undefined, body: Schemas['PresenceUpdate']) {
+export function update(
+  formation: InFormation,
+  device: Identity | undefined,
+  body: Schemas['PresenceUpdate'],
+) {
   return device
     ? send(
         'patch',
         '/orgs/{org_id}/formations/{app_id}/devices/{device}',
-        { ...formation, device: device.endpoint_id },
+        { ...formation, device: deviceId(device) },
         { body },
       )
     : send('patch', '/orgs/{org_id}/formations/{app_id}/presence', formation, { body });
@@ -206,7 +222,9 @@ export function unmute(formation: InFormation, device?: Identity): Act {
       if (!device) return { message: `Unmuted ${formation.app_id}.` };
       const name = subject(formation, device);
       return {
-        message: changed.muted_until ? `${name} stays muted, because its formation is.` : `Unmuted ${name}.`,
+        message: changed.muted_until
+          ? `${name} stays muted, because its formation or a selector is.`
+          : `Unmuted ${name}.`,
       };
     },
   };

@@ -41,10 +41,9 @@
         'Last check': 'checked_at',
       },
       shows: [
-        ...STATES.filter((state) => state !== 'never_seen').map((state): [string, string] => [
-          `state:${state}`,
-          inWords(state),
-        ]),
+        ...STATES.filter((state) => state !== 'never_seen' && state !== 'not_enrolled').map(
+          (state): [string, string] => [`state:${state}`, inWords(state)],
+        ),
         ['complete:false', 'catching up'],
       ],
     }}

@@ -53,7 +53,11 @@
   >
     {#snippet cells(notifier)}
       {const { failure, delivered_at, heartbeat_interval_ms: heartbeat } = $derived(notifier)}
-      <td><Name text={notifier.name} /></td>
+      <td>
+        <Name text={notifier.name} />{#if notifier.selector}<p>
+            <small>only <Name text={notifier.selector} /></small>
+          </p>{/if}
+      </td>
       <td>
         {#if failure}
           <State tone="warn" text="failing" />

@@ -32,6 +32,11 @@ const SETTINGS: FieldSpec[] = [
     hint: 'Sent after this long without a message, such as 5 min.',
     half: true,
   },
+  {
+    name: 'selector',
+    label: 'Only these devices',
+    hint: 'A condition on labels, such as team = "harbor". Other problems are then not sent. Leave empty for all.',
+  },
 ];
 
 export function readNotifiers(org_id?: string) {
@@ -79,6 +84,7 @@ export function setNotifier(org_id: string | undefined, stored?: Notifier): Act 
         format: stored?.format ?? 'json',
         delay_ms: exactQuantity(stored?.delay_ms, TIME_UNITS),
         heartbeat_interval_ms: exactQuantity(stored?.heartbeat_interval_ms, TIME_UNITS),
+        selector: stored?.selector ?? '',
       },
       fields: [
         ...(stored ? [] : [NAME]),
@@ -96,6 +102,8 @@ export function setNotifier(org_id: string | undefined, stored?: Notifier): Act 
           delay: periodOption(form.text('delay_ms').replace(/^0$/, '0s')) || (stored && '30s'),
           heartbeat:
             periodOption(form.text('heartbeat_interval_ms')) || (!!stored?.heartbeat_interval_ms && '0s'),
+          selector: form.text('selector'),
+          'selector=': !form.text('selector') && !!stored?.selector,
         }),
     },
     async run(form) {
@@ -113,6 +121,7 @@ export function setNotifier(org_id: string | undefined, stored?: Notifier): Act 
         format: form.text('format'),
         delay_ms: form.milliseconds('delay_ms'),
         heartbeat_interval_ms: form.milliseconds('heartbeat_interval_ms') || undefined,
+        selector: form.optional('selector'),
       };
       const options = { body, revision: stored?.revision };
       const saved = await (org_id

@@ -7,7 +7,7 @@
   import Dialog from '#lib/components/Dialog.svelte';
   import Failure from '#lib/components/Failure.svelte';
   import Name from '#lib/components/Name.svelte';
-  import { deviceName, devicePage } from '#lib/devices/presence.ts';
+  import { deviceId, deviceName, devicePage } from '#lib/devices/presence.ts';
   import { formationName } from '#lib/formations/acts.ts';
   import { acts } from '#lib/forms/acts.svelte.ts';
   import { CALLSIGN_CHARACTERS_MAX, CallsignSearch } from '#lib/shell/callsigns.svelte.ts';
@@ -81,7 +81,7 @@
       ...(devices?.data ?? []).map((device) => ({
         name: deviceName(device),
         note: `device ${formationName(formation!)}`,
-        href: devicePage(formation!, device.endpoint_id),
+        href: devicePage(formation!, deviceId(device)),
       })),
       ...(search.data ?? []).map(({ kind, name, path, org_id, app_id }) => ({
         name,

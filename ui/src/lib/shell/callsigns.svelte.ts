@@ -1,7 +1,7 @@
 import { readOnce } from '#lib/api/client.ts';
 import { Problem } from '#lib/api/problem.ts';
 import type { InFormation } from '#lib/api/routes.ts';
-import { deviceName, devicePage } from '#lib/devices/presence.ts';
+import { deviceId, deviceName, devicePage } from '#lib/devices/presence.ts';
 import { unitOnMap } from '#lib/devices/units.ts';
 import { documentPage } from '#lib/documents/address.ts';
 import { cellText, valueAt } from '#lib/documents/columns.ts';
@@ -51,7 +51,7 @@ async function findDevices(formation: InFormation, text: string): Promise<Hit[]>
   return matching.slice(0, CALLSIGNS_MAX).map((device) => ({
     name: device.unit?.callsign ?? '',
     note: `device ${withMarks(deviceName(device))}`,
-    href: devicePage(formation, device.endpoint_id),
+    href: devicePage(formation, deviceId(device)),
   }));
 }
 

@@ -135,6 +135,12 @@ pub(super) fn add(samples: &mut Samples) {
         denied: 0,
     };
     samples.add("full", &counters);
+    samples.add("listed", &EnrollmentCounters { listed: 8, ..counters });
+    samples.add("bound", &EnrollmentToken { node_id: Some(node("n1")), ..token() });
+    samples.add(
+        "bound",
+        &CreateToken { node_id: Some(node("n1")), ..enroll::new_token("acme", "alpha", "T1") },
+    );
     samples.add("denied", &EnrollmentCounters { denied: 7, ..counters });
     let minute = EnrollmentMinute { minute: 28_000_000, enrollments: 3, openly: 0 };
     samples.add("full", &minute);

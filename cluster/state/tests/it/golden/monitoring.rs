@@ -2,7 +2,7 @@
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
-use peat_gateway_state::record::{FormerKey, FormerKeys, KeyChange, *};
+use peat_gateway_state::record::{FormerKey, FormerKeys, KeyChange, ListedDevice, *};
 
 use super::Samples;
 use crate::support::make::{self, app, doc, org};
@@ -39,6 +39,21 @@ fn presence(samples: &mut Samples, fence: Fence) -> Vec<Command> {
     settings.expectation = expectation;
     settings.heartbeat_collection = Some("beacons".into());
     samples.add("full", &settings);
+    settings.selectors.insert("team = \"north\"".into(), expectation);
+    samples.add("selectors", &settings);
+    let name = MeshNodeId::from_trusted("unit-1");
+    let mut listed = ListedDevice::new(name.clone(), 1);
+    listed.labels.insert("team".into(), "north".into());
+    samples.add("full", &listed);
+    samples.add_variants(&[
+        PresenceChange::List(
+            name.clone(),
+            [("a".into(), Some("b".into())), ("c".into(), None)].into(),
+        ),
+        PresenceChange::Unlist(name),
+        PresenceChange::SelectorInterval("a pr".into(), Some(1)),
+        PresenceChange::SelectorMute("a pr".into(), Some(2)),
+    ]);
     let mut own = DevicePresence::default();
     own.state = Some(PresenceState::Silent);
     own.since = 1;
@@ -102,6 +117,9 @@ fn notifiers(samples: &mut Samples, fence: Fence) -> Vec<Command> {
     settings.delay_ms = 1;
     settings.heartbeat_interval_ms = Some(2);
     samples.add("full", &settings);
+    let mut selective = settings.clone();
+    selective.selector = Some("a pr".into());
+    samples.add("selector", &selective);
     let mut problem = NotifiedProblem::default();
     problem.kind = "k".into();
     problem.org_id = Some("o".into());

@@ -2,7 +2,7 @@
 
 use peat_gateway_state::Space::{self, *};
 use peat_gateway_state::codec::Key;
-use peat_gateway_state::ids::{NodeId, OrgId, PublicKey, ScopedId};
+use peat_gateway_state::ids::{MeshNodeId, NodeId, OrgId, PublicKey, ScopedId};
 use peat_gateway_state::keys::{self, OwnedRow};
 use peat_gateway_state::record::{self, ClusterKey, Due, EntryKind, ImportKey, ImportSource};
 
@@ -169,6 +169,7 @@ fn of_device(all: &mut Samples, org_id: &str, id: &str) {
     all.own(&[DelegatedCertificate], &Key::new().fixed(&subject).text("node").into_bytes());
     all.shared("link_report", Peer, keys::link_report(org, app, device));
     all.shared("device_presence", Peer, keys::device_presence(org, app, device));
+    all.shared("listed_device", Peer, keys::listed_device(org, app, &MeshNodeId::from_trusted("node")));
     all.shared("contact_hour", Peer, keys::contact_hour(org, app, device, 200));
     all.shared("purged_key", Peer, keys::purged_key(org, app, device));
     all.shared("former_keys", Peer, marked("predecessors"));

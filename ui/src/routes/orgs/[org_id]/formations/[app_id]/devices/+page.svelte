@@ -7,6 +7,8 @@
   import Time from '#lib/components/Time.svelte';
   import DeviceTable from '#lib/devices/DeviceTable.svelte';
   import Paths from '#lib/devices/Paths.svelte';
+  import Selectors from '#lib/devices/Selectors.svelte';
+  import { addDevice, expectSelected } from '#lib/devices/labels.ts';
   import { expectFormation, isMuted, mute, presenceSummary, unmute } from '#lib/devices/presence.ts';
   import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
@@ -21,11 +23,17 @@
         interval, mute the formation, or retire its devices.
       </Notice>
     {/if}
-    <Part title="Devices" about={presenceSummary(presence)}><DeviceTable formation={params} /></Part>
+    <Part title="Devices" about={presenceSummary(presence)} offers={[addDevice(params)]}>
+      <DeviceTable formation={params} />
+    </Part>
     <Paths org_id={params.org_id} app_id={params.app_id} />
     <Part
       title="Expected contact"
-      offers={[expectFormation(params, presence), isMuted(presence) ? unmute(params) : mute(params)]}
+      offers={[
+        expectFormation(params, presence),
+        expectSelected(params),
+        isMuted(presence) ? unmute(params) : mute(params),
+      ]}
     >
       <div class="panel columns">
         <dl>
@@ -39,6 +47,7 @@
           <dd><Time at={presence.muted_until} absent="not muted" /></dd>
         </dl>
       </div>
+      {#if presence.selectors?.length}<Selectors formation={params} selectors={presence.selectors} />{/if}
     </Part>
   {/snippet}
 </Loaded>

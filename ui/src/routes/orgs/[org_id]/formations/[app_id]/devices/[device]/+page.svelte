@@ -14,8 +14,10 @@
   import Time from '#lib/components/Time.svelte';
   import Contacts from '#lib/devices/Contacts.svelte';
   import Keys from '#lib/devices/Keys.svelte';
+  import Labels from '#lib/devices/Labels.svelte';
   import UnitPanel from '#lib/devices/UnitPanel.svelte';
   import { certificatePage, certificateState } from '#lib/devices/certificates.ts';
+  import { editLabels, removeDevice } from '#lib/devices/labels.ts';
   import {
     deviceName,
     expectDevice,
@@ -46,7 +48,9 @@
   const callsign = $derived(source.data?.unit?.callsign);
   const readsDocuments = $derived(session.may('document:read', params));
   // A node ID may also be derived from the shared key, without a certificate.
-  const isCertified = $derived(source.data?.keys?.at(-1)?.certificate !== 'none');
+  const isCertified = $derived(
+    !!source.data?.endpoint_id && source.data.keys?.at(-1)?.certificate !== 'none',
+  );
   const certificate = $derived.by(() => {
     const [{ org_id, app_id }, node_id] = [params, source.data?.node_id];
     return node_id && isCertified
@@ -59,12 +63,14 @@
   title={source.data ? deviceName(source.data) : params.device.replace(/^[0-9a-f]{64}$/, shortId)}
   about="{callsign ? `${withMarks(callsign)}, a device` : 'Device'} in {formationName(params)}"
 >
-  {#if source.data}
+  {#if source.data}<ActButton act={editLabels(params, source.data)} />{/if}
+  {#if source.data?.endpoint_id}
     <ActButton act={expectDevice(params, source.data)} />
     <ActButton act={(isMuted(source.data) ? unmute : mute)(params, source.data)} />
     <ActButton act={replaceDevice(params, source.data)} />
     <ActButton act={toggleRetired(params, source.data)} />
   {/if}
+  {#if source.data?.listed}<ActButton act={removeDevice(params, source.data)} />{/if}
 </Heading>
 <Loaded {source}>
   {#snippet children(device)}
@@ -98,15 +104,21 @@
         <dd>
           {exactQuantity(device.interval_ms, TIME_UNITS) || 'none'}
           {#if device.interval_ms}<small>
-              ({device.has_own_interval ? 'its own' : "the formation's"})
+              ({device.has_own_interval ? 'its own' : "a selector's or the formation's"})
             </small>{/if}
         </dd>
         <dt>Muted until</dt>
         <dd><Time at={device.muted_until} absent="not muted" /></dd>
       </dl>
       <dl>
+        {#if device.labels}
+          <dt>Labels</dt>
+          <dd><Labels formation={params} labels={device.labels} /></dd>
+        {/if}
         <dt>Endpoint ID</dt>
-        <dd><Id value={device.endpoint_id} /></dd>
+        <dd>
+          {#if device.endpoint_id}<Id value={device.endpoint_id} />{:else}none until it enrolls{/if}
+        </dd>
         {#if session.may('certificate:read', params)}
           <dt>Certificate</dt>
           <dd>
