@@ -24,7 +24,7 @@ use peat_gateway_state::record::{ClockReading, DeletionReason, EventKind, Payloa
 use serde::Serialize;
 use serde::de::IgnoredAny;
 
-use super::sinks::{Delivery, PRESENCE_KIND, TEST_KIND};
+use super::sinks::{Delivery, Location, PRESENCE_KIND, TEST_KIND};
 
 /// The fields that precede `patches` in the JSON object.
 #[derive(Serialize)]
@@ -134,7 +134,7 @@ pub(crate) fn presence(org: &OrgId, stored: &JournaledEvent) -> Delivery {
         body: join(&head, [("device", event.patches.as_slice())].into_iter(), &tail),
         is_dead_letter: false,
         unjournaled: None,
-        location: Default::default(),
+        location: Location::default(),
     }
 }
 
@@ -278,7 +278,7 @@ pub fn test_event(org: &OrgId, app: AppId, payload: Payload) -> Delivery {
         body,
         is_dead_letter: true,
         unjournaled: None,
-        location: Default::default(),
+        location: Location::default(),
     }
 }
 

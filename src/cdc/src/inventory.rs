@@ -2,30 +2,17 @@
 
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
 use peat_gateway_api_types::DeviceRecord;
 use peat_gateway_host::causes::chain;
 use peat_gateway_state::ids::AppId;
 use peat_gateway_state::query;
-use peat_gateway_state::record::{Formation, Sink};
+use peat_gateway_state::record::Sink;
 use serde_json::{Map, Value, json};
 
-use crate::journal::{Journal, read_blocking};
+use crate::journal::{Inventory, InventoryError, Journal, read_blocking};
 use crate::redaction::Redactor;
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::{Failure, Invalid, ListDevices};
-
-/// Why devices could not be listed.
-pub type InventoryError = Box<dyn std::error::Error + Send + Sync>;
-
-/// Lists devices according to this node's state. The service layer implements it.
-pub trait Inventory: Send + Sync {
-    /// Returns a formation's devices, including those that have not enrolled.
-    fn devices(
-        &self,
-        formation: Formation,
-    ) -> BoxFuture<'_, Result<Vec<DeviceRecord>, InventoryError>>;
-}
 
 /// Returns the function that lists the devices of a sink's formations, with redacted labels.
 pub(crate) fn for_sink<J: Journal>(

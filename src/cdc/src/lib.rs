@@ -94,7 +94,7 @@ use std::time::Duration;
 
 pub use encoder::test_event;
 pub use erasures::{DeliveryHistory, Erased, Reach, due_erasures};
-pub use inventory::{Inventory, InventoryError};
+pub use journal::{Inventory, InventoryError};
 pub use outbox::{Message, Outbox};
 pub use peat_gateway_api_types::SinkState;
 pub use preflight::{SinkCheckError, check_sink};

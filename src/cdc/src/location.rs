@@ -13,8 +13,6 @@ use peat_gateway_state::{ReadError, Reader, query};
 use serde_json::json;
 use tokio::sync::watch;
 
-use crate::journal::Journal;
-
 /// Provides the current [`PositionRules`] of one organization.
 pub struct Locator {
     org: OrgId,
@@ -32,9 +30,12 @@ pub(crate) struct PositionRules {
 }
 
 impl Locator {
-    pub(crate) fn new<J: Journal>(journal: Arc<J>, org: OrgId) -> Self {
-        let changes = journal.changes();
-        Self { org, view: Box::new(move || journal.view()), changes, cache: Mutex::default() }
+    pub(crate) fn new(
+        org: OrgId,
+        view: impl Fn() -> Box<dyn Reader + Send> + Send + Sync + 'static,
+        changes: watch::Receiver<Changes>,
+    ) -> Self {
+        Self { org, view: Box::new(view), changes, cache: Mutex::default() }
     }
 
     /// Blocks the calling thread if a formation has changed since the last call.

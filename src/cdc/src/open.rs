@@ -118,9 +118,11 @@ async fn open<J: Journal>(
         }
         _ => None,
     };
-    renderer.locator = settings
-        .writes_locations(sink)
-        .then(|| Arc::new(Locator::new(Arc::clone(journal), sink.org_id.clone())));
+    if settings.writes_locations(sink) {
+        let reader = Arc::clone(journal);
+        let locator = Locator::new(sink.org_id.clone(), move || reader.view(), journal.changes());
+        renderer.locator = Some(Arc::new(locator));
+    }
     let devices = if settings.events.devices {
         inventory::for_sink(journal, sink, &credentials)?
     } else {

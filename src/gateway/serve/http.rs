@@ -19,7 +19,7 @@ use super::ServeError;
 /// Builds the service layer on top of a running node.
 pub(super) fn service(config: &Config, handle: &Handle, keyring: &Keyring) -> Service {
     let settings = Settings {
-        sinks: super::sink_settings(config, handle),
+        sinks: super::sinks::sink_settings(config, handle),
         providers: provider_settings(config, handle),
         mesh_node_name: config.mesh.node_name.clone(),
         mesh: MeshAddresses {

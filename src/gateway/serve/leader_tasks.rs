@@ -11,7 +11,8 @@ use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_leader::LeaderWork;
 use prometheus::Registry;
 
-use super::{held, sink_settings};
+use super::held;
+use super::sinks::sink_settings;
 
 #[cfg(feature = "nats")]
 use peat_gateway_control::ingress::Ingress;

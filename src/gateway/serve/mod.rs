@@ -28,6 +28,7 @@ mod reachability;
 mod recovery_log;
 mod reload;
 mod sink_access;
+mod sinks;
 mod stop;
 mod watch;
 
@@ -214,7 +215,7 @@ where
     let examiner = reachability::Examiner::new(
         handle.clone(),
         keyring.clone(),
-        sink_settings(&config, &handle),
+        sinks::sink_settings(&config, &handle),
         service.formations.clone(),
     );
     let _peer_query_handler = peer_queries::start(
@@ -266,7 +267,7 @@ where
         problems: problems.clone(),
     };
     watch::spawn(&mut background, &watched);
-    let sink_settings = sink_settings(&config, &handle);
+    let sink_settings = sinks::sink_settings(&config, &handle);
     let sink_registry = registry.clone();
     let tasks = leader_tasks::LeaderTasks::new(&config, &handle, &service, &problems, &registry);
     background.spawn(tasks.clone().monitor(handle.clone()));
@@ -482,21 +483,4 @@ fn observer(
         ports: observer::Ports::default(),
         service: service.clone(),
     })
-}
-
-fn sink_settings(
-    config: &Config,
-    handle: &peat_gateway_cluster::Handle,
-) -> cdc::sinks::NodeSettings {
-    let default = || config.gateway.data_dir.join("sinks");
-    cdc::sinks::NodeSettings {
-        kafka_brokers: config.cdc.kafka_brokers.clone(),
-        file_sink_root: config.cdc.file_sink_dir.clone().unwrap_or_else(default),
-        nats_url: config.cdc.nats_url.clone(),
-        nats_stream_replicas: usize::try_from(config.cdc.nats_stream_replicas).unwrap_or(1),
-        nats_ingress: config.ingress.nats_url.is_some(),
-        webhook_allow_private: config.cdc.webhook_allow_private,
-        webhook_proxy: config.cdc.webhook_proxy.clone(),
-        outbound: overrides::outbound_policy(config, handle),
-    }
 }

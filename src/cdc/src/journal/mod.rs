@@ -10,6 +10,7 @@ use std::future::Future;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use peat_gateway_api_types::DeviceRecord;
 use peat_gateway_cluster::Changes;
 use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_keys::KeyError;
@@ -19,7 +20,8 @@ use peat_gateway_state::command::{
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, OrgId, SinkId};
 use peat_gateway_state::query::{self, JournaledEvent, clock_gaps, cursor_lag};
 use peat_gateway_state::record::{
-    Coverage, Cursor, DeadLetter, Decoding, JournalEvent, Relocation, Sink, SinkHistory, Uptime,
+    Coverage, Cursor, DeadLetter, Decoding, Formation, JournalEvent, Relocation, Sink, SinkHistory,
+    Uptime,
 };
 use peat_gateway_state::{ReadError, Reader, Rejection};
 use thiserror::Error;
@@ -30,7 +32,6 @@ use zeroize::Zeroizing;
 
 pub(crate) use self::replicated::{ReplicatedJournal, decrypt_credentials};
 
-use crate::Inventory;
 use crate::sinks::Members;
 
 /// Maximum number of events per journal read. The next read continues after them.
@@ -105,6 +106,18 @@ pub(crate) fn read_blocking<J: Journal, T: Send + 'static>(
 
 /// Events to be dead-lettered that aren't in the journal, keyed by sequence.
 pub(crate) type UnjournaledEvents = BTreeMap<u64, Arc<JournalEvent>>;
+
+/// Why devices could not be listed.
+pub type InventoryError = Box<dyn std::error::Error + Send + Sync>;
+
+/// Lists devices according to this node's state. The service layer implements it.
+pub trait Inventory: Send + Sync {
+    /// Returns a formation's devices, including those that have not enrolled.
+    fn devices(
+        &self,
+        formation: Formation,
+    ) -> BoxFuture<'_, Result<Vec<DeviceRecord>, InventoryError>>;
+}
 
 /// The reads and commands that delivery needs from the cluster. Tests use an in-memory implementation.
 pub(crate) trait Journal: Send + Sync + 'static {

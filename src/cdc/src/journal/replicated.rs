@@ -23,10 +23,9 @@ use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::{
-    CredentialsError, Journal, JournalExtent, READ_BYTES_MAX, READ_EVENTS_MAX, UnjournaledEvents,
-    WorkError, is_nearly_full,
+    CredentialsError, Inventory, Journal, JournalExtent, READ_BYTES_MAX, READ_EVENTS_MAX,
+    UnjournaledEvents, WorkError, is_nearly_full,
 };
-use crate::Inventory;
 use crate::sinks::Members;
 
 /// Decrypts a sink's credentials, if it has any. Works on any node.

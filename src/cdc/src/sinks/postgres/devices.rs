@@ -17,13 +17,10 @@ use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::SinkFilter;
 use serde_json::{Value, json};
 
+use super::preparation::Prepared;
 use super::sql::{Sql, column, outage};
-use super::tables::Prepared;
 use super::text::Charset;
 use crate::sinks::{Failure, ListDevices, OpenContext};
-
-pub(super) const COLUMNS: &str =
-    "org_id, app_id, name, endpoint_id, ids, labels, state, since, last_contact, sink_id";
 
 /// Events wait during a comparison, so the next one starts this many times its duration later, up to the maximum.
 const PAUSE_FACTOR: u32 = 20;
@@ -112,7 +109,7 @@ impl DeviceTable {
         let started = Instant::now();
         let mut warning = None;
         if let Err(failure) = self.write(sql, tables, charset).await {
-            // Outside a transaction, `ROLLBACK` alone would leave a warning in the server's log.
+            // A `ROLLBACK` outside a transaction would add a warning to the server's log at every check.
             if tables.devices.is_ok() {
                 sql.script("roll back", "ROLLBACK").await.map_err(outage)?;
             }
@@ -140,7 +137,9 @@ impl DeviceTable {
         let mut scope = BTreeMap::new();
         let mut extra = Vec::new();
         for held in sql.query("read devices", READ, &[org, only]).await? {
-            let key: (String, String) = (column(&held, 0)?, column(&held, 1)?);
+            let app: String = column(&held, 0)?;
+            let name: String = column(&held, 1)?;
+            let key = (app.clone(), name.clone());
             if let Some(wanted) = unwritten.get(&key) {
                 if serde_json::from_str::<Value>(column(&held, 3)?).is_ok_and(|row| row == *wanted)
                 {
@@ -148,7 +147,6 @@ impl DeviceTable {
                 }
                 continue;
             }
-            let (app, name) = key;
             let is_own = column::<&str>(&held, 2)? == self.sink_id;
             if is_own || *scope.entry(app.clone()).or_insert_with(|| self.answers_for(&app)) {
                 extra.push(json!({ "app_id": app, "name": name }));

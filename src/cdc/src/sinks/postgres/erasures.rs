@@ -10,8 +10,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::documents::Event;
+use super::preparation::Prepared;
 use super::sql::{Sql, column};
-use super::tables::Prepared;
 use crate::sinks::{Delivery, Failure};
 
 const ATTEMPT: &str = "remove erased content from events";

@@ -4,13 +4,15 @@
 //! names, which the sink leaves alone.
 
 use super::locations::{COLUMNS, Usage};
+use super::migration;
 use super::sql::Sql;
 use super::tables::{Catalog, LOCK_CREATION, Table, Wanted, statements};
-use super::{devices, migration};
 use crate::sinks::Failure;
 
 const LOCATED_TABLES: [&str; 2] = ["events", "documents"];
 const VIEWS: [&str; 2] = ["locations", "tracks"];
+const DEVICE_COLUMNS: &str =
+    "org_id, app_id, name, endpoint_id, ids, labels, state, since, last_contact, sink_id";
 
 /// What the sink can use besides the three tables.
 pub(super) struct Extensions {
@@ -129,7 +131,7 @@ impl Catalog {
     fn check_devices(&self) -> Result<(), String> {
         let Self { user, schema, .. } = self;
         let has_columns = |table: &&Table| {
-            devices::COLUMNS.split(", ").all(|name| table.columns.contains_key(name))
+            DEVICE_COLUMNS.split(", ").all(|name| table.columns.contains_key(name))
         };
         let Some(table) = self.tables.get("devices").filter(has_columns) else {
             return Err(

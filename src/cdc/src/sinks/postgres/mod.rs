@@ -42,6 +42,8 @@ mod parameters;
 #[cfg(feature = "postgres")]
 mod positions;
 #[cfg(feature = "postgres")]
+mod preparation;
+#[cfg(feature = "postgres")]
 mod read_back;
 #[cfg(feature = "postgres")]
 mod reader;

@@ -27,10 +27,10 @@ const PAGE: &str = "
 
 /// Returns [`PAGE`], with the [location](locations::read) from the fifth column on if it is wanted.
 pub(super) fn page_query(with_locations: bool) -> String {
-    let columns = String::from_iter(locations::COLUMNS.iter().flat_map(|(name, _)| [", ", name]));
-    let (selection, columns) =
-        if with_locations { (locations::SELECTION, &*columns) } else { ("", "") };
-    PAGE.replace("{selection}", selection).replace("{columns}", columns)
+    let added = locations::COLUMNS.iter().filter(|_| with_locations);
+    let columns = String::from_iter(added.flat_map(|(name, _)| [", ", name]));
+    let selection = if with_locations { locations::SELECTION } else { "" };
+    PAGE.replace("{selection}", selection).replace("{columns}", &columns)
 }
 
 /// Sends every row of an organization to `found`, including those of formations that no longer exist. No transaction

@@ -5,11 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use peat_gateway_state::record::Payload;
 use tokio_postgres::error::SqlState;
 
-use super::extensions::Extensions;
-use super::locations::{self, Usage};
+use super::positions;
 use super::sql::{Sql, column};
 use super::text::Charset;
-use super::{migration, positions};
 use crate::sinks::{Failure, FailureClass};
 
 const TABLES: &str = include_str!("tables.sql");
@@ -29,10 +27,6 @@ const REQUIRED: [(&str, &str); 3] = [
 
 /// Columns that tables created by earlier releases lack, with their types.
 pub(super) type Added = &'static [(&'static str, &'static str)];
-const COLLECTION: Added = &[("collection", "text")];
-const PROVENANCE: Added =
-    &[("received_from", "text"), ("diverged", "boolean"), ("versions", "jsonb")];
-const IMAGES: Added = &[("op", "text"), ("before", "jsonb"), ("after", "jsonb")];
 
 const SESSION: &str = "
     SELECT quote_ident(current_user), quote_ident(current_database()), quote_ident($1),
@@ -58,21 +52,6 @@ pub(super) const LOCK_CREATION: &str = "SELECT pg_advisory_xact_lock(1885692276)
 const CHARACTERS: &str = "
     SELECT convert_from(decode($1, 'hex'), current_setting('server_encoding')::name)";
 
-const EVENTS: &str = "
-    INSERT INTO {schema}.events
-        (sequence, event_id, org_id, app_id, document_id, document_sequence, kind, change_hash, actor_id, observed_at, patches
-         {added})
-    SELECT sequence, event_id, org_id, app_id, document_id, document_sequence, kind, change_hash, actor_id,
-           to_timestamp(timestamp_ms / 1000), patches {added}
-    FROM jsonb_to_recordset($1::jsonb) AS sent (
-        sequence bigint, event_id text, org_id text, app_id text, document_id text, document_sequence bigint, kind text,
-        change_hash text, actor_id text, timestamp_ms float8, patches jsonb,
-        received_from text, diverged boolean, versions jsonb, op text, before jsonb, after jsonb,
-        device_id text, latitude float8, longitude float8, located_ms float8),
-        split_part(document_id, ':', 1) AS collection, to_timestamp(located_ms / 1000) AS device_time
-    WHERE NOT sequence = ANY ($2::bigint[])
-    ON CONFLICT DO NOTHING";
-
 /// What the server's catalog reports about the sink's schema. Names are quoted for use in a remedy.
 pub(super) struct Catalog {
     pub(super) user: String,
@@ -94,33 +73,6 @@ pub(super) struct Wanted {
     pub(super) devices: bool,
 }
 
-/// What the sink writes to its tables.
-pub(super) struct Prepared {
-    /// The statement that inserts a JSON array of events, except for an array of sequences.
-    pub(super) insert_events: String,
-    /// The tables whose column `collection` the sink writes.
-    pub(super) with_collection: Vec<&'static str>,
-    /// The columns of `events` besides `patches` that can have a document's content, with any payload.
-    pub(super) content_columns: Vec<&'static str>,
-    pub(super) locations: Usage,
-    /// Why the sink can't write the table `devices`, if it can't.
-    pub(super) devices: Result<(), String>,
-    /// The columns that it can't write, with their remedies.
-    pub(super) warnings: Vec<String>,
-    /// The schema as a remedy spells it.
-    pub(super) schema: String,
-    wanted: Wanted,
-    tables: BTreeMap<String, Table>,
-}
-
-impl Prepared {
-    /// Whether someone may have followed a warning's remedy since, or has added or dropped what events don't need.
-    pub(super) async fn is_outdated(&self, sql: &Sql) -> Result<bool, Failure> {
-        let is_watched = !self.warnings.is_empty() || self.wanted.locations || self.wanted.devices;
-        Ok(is_watched && Catalog::read(sql).await?.tables != self.tables)
-    }
-}
-
 #[derive(Default, PartialEq)]
 pub(super) struct Table {
     /// Each column, and whether the user may insert into it.
@@ -133,7 +85,7 @@ pub(super) struct Table {
 
 impl Table {
     /// Whether `collection` is generated, or is a column of the owner's with another type.
-    fn has_own_collection(&self) -> bool {
+    pub(super) fn has_own_collection(&self) -> bool {
         self.columns.contains_key("collection")
             && self.plain_types.get("collection").is_none_or(|kind| kind != "text")
     }
@@ -174,80 +126,6 @@ impl Catalog {
         REQUIRED.into_iter().map(|(name, _)| name).find(|name| !self.tables.contains_key(*name))
     }
 
-    /// Creates what is missing.
-    pub(super) async fn prepare(mut self, sql: &Sql, wanted: Wanted) -> Result<Prepared, Failure> {
-        // Checked first, so that an unrelated table named `events` isn't altered.
-        self.check_tables()?;
-        if self.missing_table().is_some() {
-            self.create(sql).await?;
-            self = Self::read(sql).await?;
-        }
-        let mut added = Vec::<(&str, &str)>::new();
-        let mut warnings = Vec::new();
-        match self.add_columns(sql, "events", PROVENANCE).await? {
-            Ok(()) => added.extend(PROVENANCE),
-            Err(reason) => warnings.push(format!(
-                "events are written without the columns received_from, diverged and versions: {reason}"
-            )),
-        }
-        if wanted.payload == Payload::State {
-            self.add_columns(sql, "events", IMAGES).await?.map_err(|reason| {
-                Failure::down(format!(
-                    "the state payload needs the columns op, before and after: {reason}"
-                ))
-            })?;
-            added.extend(IMAGES);
-        }
-        let mut with_collection = Vec::new();
-        for name in ["events", "documents"] {
-            let Some(table) = self.tables.get(name).filter(|table| !table.has_own_collection())
-            else {
-                continue;
-            };
-            let existed = table.columns.contains_key("collection");
-            match self.add_columns(sql, name, COLLECTION).await? {
-                Ok(()) => {
-                    if !existed {
-                        migration::complete(sql, name).await?;
-                    }
-                    with_collection.push(name);
-                }
-                Err(reason) if existed => {
-                    warnings.push(format!(
-                        "rows of {name} are written without their collection: {reason}"
-                    ));
-                }
-                Err(_) => warnings.push(migration::missing_column_warning(&self.schema, name)),
-            }
-        }
-        added.extend(COLLECTION.iter().filter(|_| with_collection.contains(&"events")));
-        let Extensions { locations, devices, warning } = Box::pin(self.extend(sql, wanted)).await?;
-        warnings.extend(warning);
-        added.extend(locations::COLUMNS.iter().filter(|_| locations == Usage::Written));
-        let exists = |name: &&str| {
-            added.iter().any(|(new, _)| new == name)
-                || self.tables.get("events").is_some_and(|table| table.columns.contains_key(*name))
-        };
-        let mut content_columns =
-            Vec::from_iter(["versions", "before", "after"].into_iter().filter(exists));
-        if self.tables.get("events").is_some_and(Table::has_locations) {
-            content_columns.extend(locations::CONTENT_COLUMNS);
-        }
-        let added: Vec<_> = added.iter().flat_map(|(name, _)| [", ", name]).collect();
-        let insert_events = EVENTS.replace("{added}", &added.concat());
-        Ok(Prepared {
-            insert_events,
-            with_collection,
-            content_columns,
-            locations,
-            devices,
-            warnings,
-            schema: self.schema,
-            wanted,
-            tables: self.tables,
-        })
-    }
-
     /// Returns the characters that the database can store.
     pub(super) async fn charset(&self, sql: &Sql) -> Result<Charset, Failure> {
         if self.encoding == "UTF8" {
@@ -271,7 +149,7 @@ impl Catalog {
     }
 
     /// Fails if an existing table lacks a column, or the user lacks a privilege.
-    fn check_tables(&self) -> Result<(), Failure> {
+    pub(super) fn check_tables(&self) -> Result<(), Failure> {
         let Self { user, schema, .. } = self;
         let mut grants = Vec::new();
         if self.has_usage == Some(false) {
@@ -300,7 +178,7 @@ impl Catalog {
         )))
     }
 
-    async fn create(&self, sql: &Sql) -> Result<(), Failure> {
+    pub(super) async fn create(&self, sql: &Sql) -> Result<(), Failure> {
         let Self { user, database, schema, .. } = self;
         // `IF NOT EXISTS` requires the CREATE privilege even if the object already exists.
         let (create_schema, parent) = match self.has_usage {
