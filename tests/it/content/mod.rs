@@ -1,6 +1,7 @@
 //! The content of documents, from devices to the API and the sinks.
 
 mod decoding;
+mod device_time;
 mod fidelity;
 mod lifecycle;
 mod relays;

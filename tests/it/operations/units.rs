@@ -47,12 +47,14 @@ fn a_device_is_described_and_found_by_the_documents_that_name_it() {
 
         let devices = api.read(&format!("{FIELD}/devices?units=true")).await;
         let mut unit = devices[0]["unit"].clone();
-        assert!(unit["last_modified"].take().is_u64(), "{devices:#}");
+        let observed_at = unit["last_modified"].take();
+        assert!(observed_at.is_u64(), "{devices:#}");
         let expected = json!({
             "callsign": "Hawk",
             "position": {"latitude": 48.5, "longitude": 11.25},
             "doc_id": "fleet:drone-1/position",
             "last_modified": null,
+            "device_time": {"unix_ms": observed_at, "fallback": "missing"},
             "values": {"battery": 86, "callsign": "Hawk", "gps.lat": 48.5, "gps.lon": 11.25},
             "documents": ["beats:drone-1", "fleet:drone-1/position", "old:drone-1"],
         });
@@ -117,7 +119,7 @@ fn devices_and_tracks_are_exported_and_certificates_stay_out_of_the_default_quer
         assert_eq!(silent, format!("{columns}\r\n"));
 
         let track = output("document history field units:truck --format csv");
-        let rows = track.lines().map(|line| line.splitn(3, ',').last().unwrap());
+        let rows = track.lines().map(|line| line.splitn(5, ',').last().unwrap());
         let expected = ["callsign,lat,lon", "'=Bison,48,-1", "'=Bison,48,-2", "'=Bison,48,-3"];
         assert_eq!(Vec::from_iter(rows), expected);
         let track = output("document history field units:truck --format geojson");

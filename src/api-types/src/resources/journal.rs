@@ -63,6 +63,12 @@ pub struct EventView {
     pub actor_id: String,
     /// Unix time in ms at which the gateway observed the event.
     pub timestamp_ms: u64,
+    /// Unix time in ms at which the device wrote this version. Absent for a deletion, or if the collection had no time field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device_time_ms: Option<u64>,
+    /// Present if `device_time_ms` is the gateway's time, because the device's is `missing`, `implausible` or `ahead`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device_time_fallback: Option<String>,
     /// The event's content. For a `change`: its operations in order, such as
     /// `{"action": "put", "path": ["speed"], "value": 3}`. For a `snapshot`: the whole document.
     /// For a `tombstone`: an empty list.

@@ -56,6 +56,7 @@ fn assert_resets_every_field<S: Spec + Default>(always_sent: &[&str]) {
 
 #[test]
 fn update_can_reset_every_field_that_a_file_can_omit() {
-    assert_resets_every_field::<SinkSpec>(&["name", "sink_type", "credentials"]);
+    // A file that omits `device_time` keeps the stored value, so `apply` always has one.
+    assert_resets_every_field::<SinkSpec>(&["name", "sink_type", "credentials", "device_time"]);
     assert_resets_every_field::<FormationSpec>(&[]);
 }

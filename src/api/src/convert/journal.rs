@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::EventView;
 use peat_gateway_control::organizations::journal::Event;
-use peat_gateway_state::record::EventKind;
+use peat_gateway_state::record::{ClockReading, EventKind};
 use serde_json::value::RawValue;
 
 /// Describes an event, keeping its content's JSON text unchanged.
@@ -13,6 +13,7 @@ pub(crate) fn event_view(event: Event) -> EventView {
         .provenance
         .map(|provenance| (provenance.received_from, provenance.versions))
         .unwrap_or_default();
+    let reading = event.clock_reading;
     EventView {
         event_id: event.event_id,
         sequence: event.sequence,
@@ -24,6 +25,8 @@ pub(crate) fn event_view(event: Event) -> EventView {
         change_hash: event.change_hash,
         actor_id: event.actor_id,
         timestamp_ms: event.timestamp_ms,
+        device_time_ms: reading.map(|one| one.plausible().unwrap_or(event.timestamp_ms)),
+        device_time_fallback: reading.and_then(ClockReading::fallback).map(str::to_owned),
         received_from,
         diverged,
         versions: versions.and_then(|text| RawValue::from_string(text).ok()),

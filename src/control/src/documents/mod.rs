@@ -27,6 +27,7 @@ use peat_gateway_state::{Reader, query};
 use self::query_thread::QueryThread;
 use crate::access::{Authenticator, Operation, Resource, authorize};
 use crate::audit::accesses::AccessLog;
+use crate::devices::rosters::Rosters;
 use crate::formation_ref::FormationRef;
 use crate::store::Store;
 use crate::{Call, Error, Reply};
@@ -39,6 +40,7 @@ pub struct Documents {
     keyring: Keyring,
     authenticator: Authenticator,
     query_thread: QueryThread,
+    rosters: Rosters,
 }
 
 impl Documents {
@@ -47,8 +49,16 @@ impl Documents {
         authenticator: Authenticator,
         access_log: AccessLog,
         keyring: Keyring,
+        rosters: Rosters,
     ) -> Self {
-        Self { store, access_log, keyring, authenticator, query_thread: QueryThread::new() }
+        Self {
+            store,
+            access_log,
+            keyring,
+            authenticator,
+            query_thread: QueryThread::new(),
+            rosters,
+        }
     }
 
     /// Frees the memory that queries have cached for formations that nobody queries any more.

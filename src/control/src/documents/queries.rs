@@ -88,7 +88,12 @@ impl Documents {
             .and_then(|cursor| cursor.split_once(' '))
             .and_then(|(view, rest)| Some((view.parse::<u64>().ok()?, rest)));
         let cursor = named.map(|(_, rest)| rest).or(cursor);
-        let scan = Scan::new(Query::parse(parameters, as_of)?, extent, page.limit, cursor)?;
+        let scan = Scan::new(
+            self.parse(call, org, app, parameters, as_of).await?,
+            extent,
+            page.limit,
+            cursor,
+        )?;
         let (current, scope) =
             self.read(call, org, app, "query", &describe(parameters, as_of.at)).await?;
         let id = ViewId::of(&current, &scope)?;
@@ -132,7 +137,7 @@ impl Documents {
         let (org, app) = formation;
         let (parameters, as_of) = query;
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let scan = format.scan(Query::parse(parameters, as_of)?)?;
+        let scan = format.scan(self.parse(call, org, app, parameters, as_of).await?)?;
         let (session, index) =
             self.begin(call, org, app, "export", &describe(parameters, as_of.at)).await?;
         let (session, scan) = finish(session, scan).await?;
@@ -155,6 +160,22 @@ impl Documents {
             },
             index,
         })
+    }
+
+    /// Validates a query, and finds the devices of its selector.
+    async fn parse(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        parameters: &ContentQuery,
+        as_of: AsOfQuery,
+    ) -> Result<Query, Error> {
+        let query = Query::parse(parameters, as_of)?;
+        let scope = FormationRef::parse(org, app)?;
+        let devices =
+            self.rosters.selected_ids(call, &scope, parameters.selector.as_deref()).await?;
+        Ok(query.of_devices(devices))
     }
 
     /// Records a read for the audit log, and takes a view and a place in the queue.
@@ -275,11 +296,12 @@ async fn finish(mut session: Session, mut scan: Scan) -> Result<(Session, Scan),
 
 /// Describes a query for the audit log. Its pages and repetitions have the same text, so they share an entry.
 fn describe(parameters: &ContentQuery, at: Option<u64>) -> String {
-    let ContentQuery { collection, prefix, filter, q, bbox, fields, .. } = parameters;
+    let ContentQuery { collection, prefix, selector, filter, q, bbox, fields, .. } = parameters;
     let at = at.map(|at| at.to_string());
     let named = [
         ("at", &at),
         ("prefix", prefix),
+        ("selector", selector),
         ("filter", filter),
         ("q", q),
         ("bbox", bbox),

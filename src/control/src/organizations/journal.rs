@@ -3,7 +3,7 @@
 use peat_gateway_cluster::Changes;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::{self, JournaledEvent};
-use peat_gateway_state::record::{AuditAction, EventKind, Provenance};
+use peat_gateway_state::record::{AuditAction, ClockReading, EventKind, Provenance};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -42,6 +42,9 @@ pub struct Event {
     pub actor_id: String,
     /// Unix time in ms at which the gateway observed the event.
     pub timestamp_ms: u64,
+    /// What the collection's time field held.
+    #[serde(skip)]
+    pub clock_reading: Option<ClockReading>,
     /// What the event changed in the document, as JSON.
     pub patches: Value,
     /// The sending device and the document's versions; `None` before cluster version 8.
@@ -215,6 +218,7 @@ pub(crate) fn to_event(
         change_hash: event.change_hash.to_string(),
         actor_id: event.actor,
         timestamp_ms: event.observed_at,
+        clock_reading: event.device_time.map(|time| time.reading),
         provenance: event.provenance,
         patches: serde_json::from_slice(&event.patches).map_err(Error::internal)?,
         patches_text: String::from_utf8(event.patches).map_err(Error::internal)?,

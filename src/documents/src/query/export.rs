@@ -5,7 +5,7 @@ use std::io;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use peat_gateway_api_types::ObservedVersion;
-use peat_gateway_api_types::audit::export::{BANNER_FIELD, escape_formulas};
+use peat_gateway_api_types::audit::export::{BANNER_FIELD, escape_formulas, text_cell};
 use serde_json::json;
 use serde_json::value::to_raw_value;
 
@@ -22,8 +22,6 @@ const PART_DOCUMENTS_MAX: usize = 2000;
 const METADATA: &[&str] = &["doc_id", "last_modified"];
 /// The same in a file with a collection that has a time field.
 const TIMED_METADATA: &[&str] = &["doc_id", "last_modified", "device_time", "device_time_fallback"];
-/// The number of digits that a spreadsheet keeps of a number.
-const SPREADSHEET_DIGITS_MAX: usize = 15;
 /// Without this at its start, Excel misreads a CSV file whose text isn't ASCII.
 pub(super) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
@@ -312,21 +310,6 @@ fn own_name(path: &str, reserved: &[&str], is_taken: impl Fn(&str) -> bool) -> S
         name.insert_str(0, "content.");
     }
     name
-}
-
-/// Keeps a spreadsheet from evaluating text, or from turning it into a number that loses digits.
-pub(super) fn text_cell(text: &str) -> String {
-    let trimmed = text.trim();
-    let bare = trimmed.strip_prefix(['-', '+']).unwrap_or(trimmed);
-    let is_number =
-        bare.starts_with(|first: char| first.is_ascii_digit()) && bare.parse::<f64>().is_ok();
-    let has_leading_zero = matches!(bare.as_bytes(), [b'0', b'0'..=b'9', ..]);
-    let is_long = bare.len() > SPREADSHEET_DIGITS_MAX && !bare.contains('.');
-    if is_number && (has_leading_zero || is_long || bare.contains(['e', 'E'])) {
-        format!("'{text}")
-    } else {
-        escape_formulas(text)
-    }
 }
 
 /// Converts JSON to a cell. A number stays a number, even if it is negative, and no text becomes a formula.

@@ -40,7 +40,7 @@ pub(super) fn parse(text: &str) -> Result<Expression, InvalidQuery> {
 }
 
 /// Rejects comparisons that could never match, and converts text to lowercase.
-fn prepare(filter: &mut Expression) -> Result<(), String> {
+pub(super) fn prepare(filter: &mut Expression) -> Result<(), String> {
     match filter {
         Expression::Any(all) | Expression::All(all) => all.iter_mut().try_for_each(prepare),
         Expression::Not(inner) => prepare(inner),
@@ -99,6 +99,11 @@ pub(super) fn reads_content(filter: &Expression) -> bool {
 }
 
 impl<'c> Candidate<'c> {
+    /// Wraps content of which nothing else is known.
+    pub(super) fn of(key: &'c DocumentKey, content: &'c Value) -> Self {
+        Self { key, modified: 0, device_time: 0, sender: &[], content }
+    }
+
     pub(super) fn of_version(
         key: &'c DocumentKey,
         version: &Version,

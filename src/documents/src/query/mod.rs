@@ -19,14 +19,18 @@ mod order;
 mod position;
 mod read_ahead;
 mod scan;
+mod selector;
 mod source;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod turn;
 pub(crate) mod units;
 
+use std::collections::BTreeSet;
+
 use peat_gateway_api_types::query::{AsOfQuery, ContentQuery};
 use peat_gateway_scim::syntax::Expression;
+use peat_gateway_state::ids::DocumentKey;
 
 pub use cache::ContentCache;
 pub use export::{Export, Format};
@@ -35,6 +39,7 @@ use order::SortField;
 use position::BoundingBox;
 pub use position::find as find_position;
 pub use scan::{Extent, Scan};
+pub use selector::{InvalidSelector, Selector, Subject};
 pub use source::Source;
 
 pub use crate::listing::{VersionCursor, VersionRange};
@@ -70,6 +75,8 @@ pub struct Query {
     collection: Option<String>,
     /// The prefix of the whole key.
     prefix: String,
+    /// The IDs of the devices whose documents are wanted; `None` for all documents.
+    devices: Option<BTreeSet<String>>,
     filter: Option<Expression>,
     /// In lowercase.
     words: Vec<String>,
@@ -112,12 +119,26 @@ impl Query {
         Ok(Self {
             collection,
             prefix,
+            devices: None,
             filter: given(&parameters.filter).map(filter::parse).transpose()?,
             words: words.split_whitespace().map(str::to_lowercase).collect(),
             bounds: given(&parameters.bbox).map(BoundingBox::parse).transpose()?,
             fields: Fields::parse(parameters.fields.as_deref())?,
             sort,
             as_of,
+        })
+    }
+
+    /// Narrows the query to the documents whose keys name a device with one of these IDs.
+    #[must_use]
+    pub fn of_devices(self, devices: Option<BTreeSet<String>>) -> Self {
+        Self { devices, ..self }
+    }
+
+    fn is_of_wanted_device(&self, key: &DocumentKey) -> bool {
+        self.devices.as_ref().is_none_or(|devices| {
+            let id = key.as_str().split_once(':').map(|(_, id)| id);
+            id.is_some_and(|id| devices.contains(id)) || devices.contains(device_id(key.as_str()))
         })
     }
 

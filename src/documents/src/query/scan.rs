@@ -191,7 +191,7 @@ impl Scan {
             return Ok(());
         }
         self.lints.see_collection();
-        if source.erased.contains(key) {
+        if source.erased.contains(key) || !query.is_of_wanted_device(key) {
             return Ok(());
         }
         let mut content = Value::Null;

@@ -1,5 +1,6 @@
 //! A long history has the same responses however it is stored, and they match Automerge's.
 
+mod device_time;
 mod past;
 
 use std::num::NonZeroU64;

@@ -106,10 +106,10 @@ fn every_retained_version_is_found_by_its_time_and_listed_once() {
 }
 
 /// Counts a replay's offers to yield, and cancels it after `offers_max` of them.
-struct CountedTurn {
-    cache: ContentCache,
-    offers: usize,
-    offers_max: usize,
+pub(super) struct CountedTurn {
+    pub cache: ContentCache,
+    pub offers: usize,
+    pub offers_max: usize,
 }
 
 impl Turn for CountedTurn {

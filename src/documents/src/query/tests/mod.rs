@@ -24,7 +24,7 @@ struct Formation {
 }
 
 /// A seeded generator of numbers below a bound (xorshift).
-fn numbers(seed: u64) -> impl FnMut(usize) -> usize {
+pub(crate) fn numbers(seed: u64) -> impl FnMut(usize) -> usize {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     move |bound| {
         state ^= state << 13;
