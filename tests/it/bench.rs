@@ -114,6 +114,14 @@ fn a_quick_enrollment_benchmark_enrolls_at_every_size() {
 }
 
 #[test]
+fn a_quick_benchmark_of_the_inventory_times_every_list() {
+    let _exclusive = exclusive();
+    let rows = quick_rows("inventory");
+    assert_eq!(rows.len(), 4);
+    assert!(rows.iter().all(|row| row["ours"].as_f64().is_some_and(|ms| ms > 0.0)), "{rows:?}");
+}
+
+#[test]
 fn a_quick_benchmark_of_meshes_measures_every_row() {
     let _exclusive = exclusive();
     let rows = quick_rows("mesh");

@@ -107,7 +107,7 @@ async fn measure(
 }
 
 /// Starts a cluster with one formation, whose organization has at least `entries` audit entries.
-async fn prepare(
+pub(super) async fn prepare(
     directory: &Path,
     entries: usize,
     issuer: Option<&Issuer>,

@@ -13,7 +13,7 @@
 //! * [`sides`]: the order in which the systems are put under load.
 //! * [`load`] over [`http`], in [`protocol`]: clients.
 //! * [`failover`], [`handover`], [`journal`] ([`jetstream`]), [`growth`], [`pipeline`]: other rows.
-//! * [`delivery`], [`enrollment`], [`fleet`], [`links`], [`mesh`], [`payload`], [`query`]: separate suites.
+//! * [`delivery`], [`enrollment`], [`fleet`], [`inventory`], [`links`], [`mesh`], [`payload`], [`query`]: separate suites.
 //! * [`sample`], [`report`], [`table`], [`plots`]: results. * [`pages`]: the documentation.
 //!
 //! Everything runs on one machine. The servers and the load generator share its CPUs, so only ratios within
@@ -33,6 +33,7 @@ mod gateway;
 mod growth;
 mod handover;
 mod http;
+mod inventory;
 mod issuer;
 #[cfg_attr(not(feature = "nats"), path = "no_jetstream.rs")]
 mod jetstream;
@@ -156,6 +157,8 @@ enum Suite {
     Core,
     /// Enrollment by audit log size and with a provider token; only the options `rounds`, `seconds`, `json`, `docs` and `data` apply
     Enrollment,
+    /// Lists of 10,000 labeled devices; same options as `enrollment`
+    Inventory,
     /// A mesh node that reconnects with many documents, and the cost of a change after an hour; same options as `enrollment`
     Mesh,
     /// Delivery of a backlog and of live changes to each sink type; same options as `enrollment`, plus `only` and the servers

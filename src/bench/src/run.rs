@@ -11,8 +11,8 @@ use super::sample::Sample;
 use super::sides::{self, Side};
 use super::suite::{self, Throughput};
 use super::{
-    BenchArguments, RunParameters, Suite, enrollment, failover, growth, handover, mesh, pipeline,
-    plots, table,
+    BenchArguments, RunParameters, Suite, enrollment, failover, growth, handover, inventory, mesh,
+    pipeline, plots, table,
 };
 
 /// How long clients write before the leader receives SIGTERM, as a multiple of the load duration. By default,
@@ -29,6 +29,7 @@ pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
     }
     match arguments.suite {
         Suite::Core => {}
+        Suite::Inventory => return inventory::run(&arguments).await,
         Suite::Enrollment => return enrollment::run(&arguments).await,
         Suite::Delivery => return super::delivery::run(&arguments).await,
         Suite::Fleet => return super::fleet::run(&arguments).await,

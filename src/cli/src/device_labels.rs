@@ -66,7 +66,10 @@ pub(crate) async fn remove(
 pub(crate) async fn explain_no_match(client: &Client, org: &str, app: &str) -> Result<(), Error> {
     let devices = client.list(requests::list_devices(org, app)).await?.decode()?;
     let names = BTreeSet::from_iter(devices.iter().flat_map(|device| device.labels.keys()));
-    eprintln!("note: no device matches the selector; the labels in use are {:?}", Vec::from_iter(names));
+    eprintln!(
+        "note: no device matches the selector; the labels in use are {:?}",
+        Vec::from_iter(names)
+    );
     Ok(())
 }
 

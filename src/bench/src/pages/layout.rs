@@ -265,6 +265,19 @@ pub(super) const SECTIONS: &[Section] = &[
         ],
     },
     Section {
+        name: "inventory",
+        tables: &[Table {
+            subject: "Devices",
+            columns: &[("ms", ours)],
+            lines: &[
+                ("The first page and the total of a selector", "inventory/selected/page"),
+                ("All 2,500 that it matches", "inventory/selected/all"),
+                ("All", "inventory/all"),
+                ("All, as CSV", "inventory/export"),
+            ],
+        }],
+    },
+    Section {
         name: "enrollment",
         tables: &[Table {
             subject: "Enrollment",

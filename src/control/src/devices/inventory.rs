@@ -13,8 +13,9 @@ use peat_gateway_state::record::{LABELS_MAX, LabelChanges, Labels};
 use peat_gateway_state::{Reader, query};
 
 use super::Devices;
+use super::device::Device;
 use super::labels::endpoint_id;
-use super::roster::{Device, Roster};
+use super::roster::Roster;
 use super::rosters::inventory_name;
 use crate::access::{Operation, Resource, authorize};
 use crate::enrollment::new_node_id;

@@ -8,11 +8,9 @@ use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::record::{ListedDevice, PresenceState};
 use peat_gateway_state::{ReadError, Reader, query};
 
+use super::device::Device;
 use super::names::Names;
-use super::roster::{Device, Roster};
-
-/// A formation's listed devices by name.
-pub(super) type Inventory = BTreeMap<MeshNodeId, ListedDevice>;
+use super::roster::{Inventory, Roster};
 
 impl Roster {
     /// Gives each device its labels, and keeps the listed names that no device has.

@@ -10,9 +10,10 @@ use peat_gateway_state::record::{LinkReport, LinkSettings};
 use peat_gateway_state::{Command, Reader, query};
 
 use crate::access::{Operation, Resource, authorize};
+use crate::devices::device::Device;
 use crate::devices::presence::{KnownPeer, known_peers};
 use crate::devices::reason::Reason;
-use crate::devices::roster::{Device, Roster};
+use crate::devices::roster::Roster;
 use crate::devices::rosters::Rosters;
 use crate::devices::selectors;
 use crate::formation_ref::FormationRef;

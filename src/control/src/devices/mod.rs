@@ -8,6 +8,7 @@
 //! Only the leader decides a state, so all nodes agree, and a new leader starts from what the old one reported.
 
 mod changes;
+pub mod device;
 pub mod disconnections;
 mod for_sinks;
 mod inventory;

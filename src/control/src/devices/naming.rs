@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::query::{current_key, former_keys};
-use peat_gateway_state::record::{DevicePresence, Formation, PresenceSettings};
+use peat_gateway_state::record::{DevicePresence, Formation, ListedDevice, PresenceSettings};
 use peat_gateway_state::{ReadError, Reader, query};
 
-use super::labels::Inventory;
-use super::roster::{Device, Exemption, heartbeat};
+use super::device::{Device, Exemption, heartbeat};
 
 /// Gives derived node IDs to a formation's devices.
 pub(super) struct Naming<'n> {
@@ -16,7 +15,7 @@ pub(super) struct Naming<'n> {
     pub(super) formation: &'n Formation,
     pub(super) settings: &'n PresenceSettings,
     pub(super) stored: &'n BTreeMap<PublicKey, DevicePresence>,
-    pub(super) inventory: &'n Inventory,
+    pub(super) inventory: &'n BTreeMap<MeshNodeId, ListedDevice>,
     /// The keys that have a successor.
     pub(super) linked: BTreeSet<PublicKey>,
 }

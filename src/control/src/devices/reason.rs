@@ -6,7 +6,8 @@ use peat_gateway_state::record::PresenceState;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use super::roster::{Device, Exemption, Roster};
+use super::device::{Device, Exemption};
+use super::roster::Roster;
 
 /// How long after a contact through a relay a device counts as relayed.
 const RELAYED_MS_MAX: u64 = 120_000;

@@ -10,7 +10,8 @@ use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::query::current_key;
 use peat_gateway_state::{ReadError, Reader, query};
 
-use super::roster::{Arrival, Device, Evidence, Roster};
+use super::device::Device;
+use super::roster::{Arrival, Evidence, Roster};
 
 /// Returns the relay of each device without a connection.
 pub(super) fn find(reader: &dyn Reader, roster: &Roster) -> Result<Vec<RelayView>, ReadError> {

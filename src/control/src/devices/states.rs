@@ -3,7 +3,8 @@
 use peat_gateway_api_types::FormationPresence;
 use peat_gateway_state::record::{Expectation, FormationStatus, PresenceState};
 
-use super::roster::{Device, Roster};
+use super::device::Device;
+use super::roster::Roster;
 
 /// How long a device still counts as connected after its last packet, so that a reconnect isn't two transitions.
 const LINGER_MS: u64 = 10_000;

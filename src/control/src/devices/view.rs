@@ -9,7 +9,8 @@ use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::record::{ContactHour, LinkReport, LinkSettings, ListedDevice};
 use peat_gateway_state::{ReadError, Reader, query};
 
-use super::roster::{Device, Roster};
+use super::device::Device;
+use super::roster::Roster;
 use crate::devices::links;
 use crate::devices::presence::{KnownPeer, Links};
 

@@ -12,8 +12,9 @@ use peat_gateway_state::{Reader, query};
 use super::Formations;
 use super::rotation::is_named_after_key;
 use crate::access::{Operation, Resource, authorize};
+use crate::devices::device::Device;
 use crate::devices::relays;
-use crate::devices::roster::{Arrival, Device, Roster};
+use crate::devices::roster::{Arrival, Roster};
 use crate::formation_ref::FormationRef;
 use crate::{Call, Error, Reply};
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use peat_gateway_api_types::FormationPresence;
+use peat_gateway_control::devices::device::Device;
 use peat_gateway_control::devices::reason::Reason as PresenceReason;
-use peat_gateway_control::devices::roster::Device;
 use peat_gateway_control::devices::rosters::ActiveRosters;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::metrics::{Series, catalog, register};

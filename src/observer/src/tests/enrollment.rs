@@ -80,6 +80,7 @@ impl Gateway {
     /// Returns a token for one key.
     async fn token(&self) -> String {
         let new = NewToken {
+            node_id: None,
             app_id: "alpha".to_owned(),
             label: "for one".to_owned(),
             max_uses: Some(1),

@@ -169,7 +169,11 @@ fn of_device(all: &mut Samples, org_id: &str, id: &str) {
     all.own(&[DelegatedCertificate], &Key::new().fixed(&subject).text("node").into_bytes());
     all.shared("link_report", Peer, keys::link_report(org, app, device));
     all.shared("device_presence", Peer, keys::device_presence(org, app, device));
-    all.shared("listed_device", Peer, keys::listed_device(org, app, &MeshNodeId::from_trusted("node")));
+    all.shared(
+        "listed_device",
+        Peer,
+        keys::listed_device(org, app, &MeshNodeId::from_trusted("node")),
+    );
     all.shared("contact_hour", Peer, keys::contact_hour(org, app, device, 200));
     all.shared("purged_key", Peer, keys::purged_key(org, app, device));
     all.shared("former_keys", Peer, marked("predecessors"));

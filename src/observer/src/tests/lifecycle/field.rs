@@ -63,6 +63,7 @@ pub(super) fn node_id(key: u8) -> String {
 impl World {
     pub(super) async fn enroll(&mut self, at: usize) -> Verdict {
         let new = NewToken {
+            node_id: None,
             app_id: app().to_string(),
             label: "model".to_owned(),
             max_uses: Some(1),
