@@ -195,7 +195,7 @@ test('which units have a battery below 20', async ({ user, spare, page }) => {
     return readFileSync(await download.path(), 'utf8').trim();
   };
   expect((await exported('CSV')).split('\r\n')).toEqual([
-    'doc_id,last_modified,name,power.battery',
+    'doc_id,last_modified,device_time,device_time_fallback,name,power.battery',
     expect.stringMatching(/^units:u1003,.*,'=1\+1 <b>bold<\/b>,12$/),
     expect.stringMatching(/^units:u1002,.*,Unit 2,13$/),
   ]);
@@ -283,6 +283,43 @@ test('where was this unit earlier', async ({ user, spare, page }) => {
   await page.keyboard.press('Enter');
   await expect(page.getByRole('status').filter({ hasText: 'speed' })).toBeVisible();
   await inspect(user, 'map-warning');
+});
+
+test("a backlog is shown by the device's time, and a clock that is ahead is marked", async ({
+  user,
+  spare,
+  page,
+}) => {
+  await user.enter(spare, `${FIELD}/policies`);
+  await user.actByCommand(spare, 'New policy', { Collection: 'units', 'Time field': 'gps.time' });
+  await expect(user.row('units')).toContainText('gps.time');
+  const truck = await enrollDevice(spare, 'truck');
+  const start = Date.now() - 3_600_000;
+  for (const [step, lat] of [48.1, 49.5, 52.5].entries())
+    truck.write('units:alpha', { lat, lon: 11, gps: { time: start + step * 60_000 } });
+  truck.write('beacons:truck', { lat: 50, lon: 8, timestamp: Date.now() + 7_500_000 });
+  await stored(spare, 'lat eq 52.5 or lat eq 50', 2);
+
+  await user.click(user.link('Devices'));
+  await expect(user.row('truck')).toContainText(/clock 2 h \d+ min ahead/);
+  await user.click(user.link('Map'));
+  await expect(user.row('beacons:truck')).toContainText('ahead');
+  await user.click(user.link('units:alpha'));
+  await user.sees(/Its trail has 3 positions since\s.*, by the device's time/);
+  await page.goto(`${page.url()}&at=${start + 90_000}`);
+  await expect(user.row('units:alpha')).toContainText('49.50000');
+  await expect(page.locator('.trail')).toHaveAttribute('points', /^\S+ \S+$/);
+  await user.sees(/as of .* by the device's time/);
+  await inspect(user, 'map-device-time');
+
+  await user.click(user.link('List versions'));
+  const content = page.getByRole('figure', { name: /^Content as of/ });
+  await expect(content).toContainText('49.5');
+  await user.click(user.row('48.1').getByRole('link'));
+  await expect(content).toContainText('48.1');
+  await inspect(user, 'versions-device-time');
+  await user.fill('Go by', "the gateway's time");
+  await user.sees("The gateway didn't have this document at that time.");
 });
 
 test('the map shows a large fleet completely, and adds few audit entries', async ({ user, spare, page }) => {

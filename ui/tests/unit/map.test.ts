@@ -35,7 +35,11 @@ test('a unit is silent if its key or label names a silent device, and not if its
     { doc_id: 'units:scout-2', content: {}, position, received_from: 'scout' },
     { doc_id: 'notes:scout', content: {} },
   ].map((version) => ({ ...version, last_modified: 1 }));
-  expect(unitsOf(versions, new Set(['scout'])).map(({ isSilent }) => isSilent)).toEqual([true, true, false]);
+  expect(unitsOf(versions, undefined, new Set(['scout'])).map(({ isSilent }) => isSilent)).toEqual([
+    true,
+    true,
+    false,
+  ]);
 });
 
 test('a label is omitted if it would cover a marker or an earlier label', () => {

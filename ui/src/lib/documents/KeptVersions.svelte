@@ -11,9 +11,12 @@
   import Notice from '#lib/components/Notice.svelte';
   import Table from '#lib/components/Table.svelte';
   import Time from '#lib/components/Time.svelte';
+  import ClockFault from '#lib/documents/ClockFault.svelte';
+  import ClockFilter from '#lib/documents/ClockFilter.svelte';
   import KeepVersionsHint from '#lib/documents/KeepVersionsHint.svelte';
   import VersionExports from '#lib/documents/VersionExports.svelte';
   import type { DocumentRef } from '#lib/documents/acts.ts';
+  import { clockParam, hasDeviceTime, timeOf } from '#lib/documents/clock.ts';
   import { cellText } from '#lib/documents/columns.ts';
   import { prettyJson } from '#lib/text/json.ts';
   import { shortId } from '#lib/text/names.ts';
@@ -21,10 +24,12 @@
 
   let { document }: { document: DocumentRef } = $props();
   const at = $derived(numberParam('at'));
+  const clock = $derived(clockParam());
   const source = $derived(
-    read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions', document),
+    read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions', document, { clock }),
   );
-  const selected = $derived(at && source.data?.find(({ last_modified }) => last_modified <= at));
+  const isTimed = $derived(hasDeviceTime(source.data));
+  const selected = $derived(at && source.data?.find((version) => timeOf(version, clock) <= at));
   // Versions that arrived together have the same time, so they are numbered from the oldest one.
   const keys = $derived.by(() => {
     const byTime = Map.groupBy(source.data ?? [], ({ last_modified }) => last_modified);
@@ -40,6 +45,7 @@
 
 <div class="row filters">
   <Filter name="at" label="As of ({zoneName()})" time />
+  <ClockFilter isRelevant={isTimed} />
   <span class="grow wide-only"></span>
   {#if source.data?.length}
     <VersionExports {document} label="Export" hasPositions={source.data.some(({ position }) => position)} />
@@ -47,7 +53,7 @@
 </div>
 {#if at}
   {const past = $derived(
-    read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}', document, { at }),
+    read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}', document, { at, clock }),
   )}
   <Loaded source={past}>
     {#snippet children({ content, deleted })}
@@ -61,7 +67,9 @@
       <Notice tone="off">
         {past.problem?.code === 'version_not_kept'
           ? "The version at that time wasn't kept."
-          : "The gateway didn't have this document at that time."}
+          : isTimed && !clock
+            ? 'No version has a device time as early as that.'
+            : "The gateway didn't have this document at that time."}
       </Notice>
     {/snippet}
   </Loaded>
@@ -70,14 +78,25 @@
   label="Versions"
   {source}
   key={(version) => keys.get(version) ?? version.last_modified}
-  columns={['Observed', 'Content']}
+  columns={[isTimed && !clock ? 'Device time' : 'Observed', 'Content']}
   empty="No versions are kept."
 >
   {#snippet cells(version)}
     <td>
-      <a href={hrefAt(version.last_modified)} aria-current={version === selected || undefined}>
-        <Time at={version.last_modified} only="clock" />
+      <a href={hrefAt(timeOf(version, clock))} aria-current={version === selected || undefined}>
+        <Time at={timeOf(version, clock)} only="clock" />
       </a>
+      {#if isTimed}
+        <p class="quiet">
+          {#if version.device_time?.fallback}
+            <ClockFault time={version.device_time} isExpected />
+          {:else if clock}
+            written <Time at={timeOf(version)} only="clock" />
+          {:else}
+            observed <Time at={version.last_modified} only="clock" />
+          {/if}
+        </p>
+      {/if}
       {#if version.received_from}
         <p class="quiet"><Name text={version.received_from.replace(/^[0-9a-f]{64}$/, shortId)} /></p>
       {/if}

@@ -26,7 +26,7 @@
       name: 'filter',
       label: 'Filter',
       placeholder: 'battery < 20 and status = "active"',
-      hint: `Compare dotted paths, @key, @id, @modified or @sender with =, !=, <, <=, >, >=, co (contains), sw (starts with), ew (ends with) or pr (is present). Combine with and, or and not (…). Put text and times in double quotes. A time such as "2026-03-01 14:30" is in ${zoneName()}.`,
+      hint: `Compare dotted paths, @key, @id, @modified, @device_time or @sender with =, !=, <, <=, >, >=, co (contains), sw (starts with), ew (ends with) or pr (is present). Combine with and, or and not (…). Put text and times in double quotes. A time such as "2026-03-01 14:30" is in ${zoneName()}.`,
     },
     { name: 'q', label: 'Text', placeholder: 'words in keys or values', half: true },
     {

@@ -2,6 +2,7 @@
 <script lang="ts">
   import { urlOf } from '#lib/api/routes.ts';
   import type { DocumentRef } from '#lib/documents/acts.ts';
+  import { clockParam } from '#lib/documents/clock.ts';
 
   const ROUTE = '/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions/export';
 
@@ -11,7 +12,11 @@
 </script>
 
 {#each formats as format (format)}
-  <a class="button" href={urlOf(ROUTE, document, { format: format.toLowerCase() })} download>
+  <a
+    class="button"
+    href={urlOf(ROUTE, document, { format: format.toLowerCase(), clock: clockParam() })}
+    download
+  >
     {label}
     {format}
   </a>

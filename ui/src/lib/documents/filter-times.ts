@@ -10,7 +10,7 @@ const DATE = /^\s*\d{4}[-/]\d\d[-/]\d\d/;
 
 /**
  * Converts the times in a query's filter from the display time zone to UTC. A date alone is converted only for
- * `@modified`. A document's own field may hold a date too, and the two must stay equal.
+ * `@modified` and `@device_time`. A document's own field may hold a date too, and the two must stay equal.
  */
 export function withUtcTimes(filter: string): string {
   return filter.replace(COMPARISON_OR_TEXT, (whole, path?: string, operator = '', text = '') => {
@@ -18,7 +18,7 @@ export function withUtcTimes(filter: string): string {
     if (Number.isNaN(at)) return whole;
     const converted = `${path}${operator}"${isoTime(at)}"`;
     if (text.includes(':')) return converted;
-    if (path !== '@modified') return whole;
+    if (path !== '@modified' && path !== '@device_time') return whole;
     if (/^([<>]=?|[lg][te])$/i.test(operator.trim())) return converted;
     // A date equals its whole day, which may have 23 or 25 hours.
     const next = isoTime(Date.parse(text.trim().replaceAll('/', '-')) + DAY_MS).slice(0, 10);

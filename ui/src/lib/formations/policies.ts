@@ -36,6 +36,11 @@ const FIELDS: FieldSpec[] = [
     label: 'Keep versions for',
     hint: 'How long a superseded version is kept, such as 7 d. Latest-only documents need this for trails and for reads as of a time.',
   },
+  {
+    name: 'time_field',
+    label: 'Time field',
+    hint: "The dotted path of the time at which the device wrote a version, for trails and reads as of a time. Peat's defaults look for its own, such as timestamp.",
+  },
   { name: 'latitude_field', label: 'Latitude field', hint: 'A dotted path, such as gps.lat.', half: true },
   {
     name: 'longitude_field',
@@ -130,6 +135,7 @@ function ruleOf(form: Entered, collection: string): Rule {
     keep_versions_ms: form.milliseconds('keep_versions_ms'),
     latitude_field,
     longitude_field,
+    time_field: form.optional('time_field'),
   };
 }
 
@@ -181,6 +187,7 @@ export function editPolicy(formation: InFormation, stored: Stored, rule?: Rule):
           'position-fields': [form.text('latitude_field'), form.text('longitude_field')]
             .filter(Boolean)
             .join(','),
+          'time-field': form.text('time_field'),
           ignore: form.flag('ignore'),
           absence: periodOption(form.text('absence_ms')),
         }),
@@ -231,7 +238,7 @@ export function switchDefaults(formation: InFormation, { policies, revision, pea
     dialog: {
       title: `Switch Peat's defaults ${state}`,
       submit: `Switch ${state}`,
-      text: "With the defaults, the version fields of Peat's types order versions, and _deleted deletes a document but keeps its history.",
+      text: "With the defaults, the version fields of Peat's types order versions, fields such as timestamp give the device's time, and _deleted deletes a document but keeps its history.",
       command: () =>
         commandLine('formation policy defaults', [formation.app_id, state], { org: formation.org_id }),
     },

@@ -33,7 +33,7 @@
   }
   let { view, width, clusters, selected, trail, tails, now, staleMs, onselect, onexpand }: Props = $props();
 
-  const isStale = ({ observedAt }: PlacedUnit) => now - observedAt > staleMs;
+  const isStale = ({ time }: PlacedUnit) => now - time > staleMs;
   const radiusOf = (count: number) => (count > 1 ? 9 + 2.5 * String(count).length : MARKER_PX);
   const around = ({ x, y }: Point, radius: number): Box => ({
     left: x - radius,
@@ -48,8 +48,7 @@
     const all = [...chosen, ...clusters.filter(({ members }) => members.length === 1)].map(
       ({ x, y, members: [unit] }) => {
         const name = withMarks(unit.label.replace(/^(.{24}).+/su, '$1…'));
-        const age =
-          (unit.isSilent ? 'silent, ' : '') + duration(Math.floor((now - unit.observedAt) / 1000) * 1000);
+        const age = (unit.isSilent ? 'silent, ' : '') + duration(Math.floor((now - unit.time) / 1000) * 1000);
         const length = (name.length + age.length + 1) * CHARACTER_PX;
         const isFlipped = x > 0 && x + 12 + length > width / 2;
         const left = isFlipped ? x - 12 - length : x + 12;
@@ -85,7 +84,7 @@
       .map((unit) => {
         const { x, y } = offsetIn(view, unit);
         previous = x + Math.round((previous - x) / world) * world;
-        return { x: previous, y, isPast: unit.observedAt <= now };
+        return { x: previous, y, isPast: unit.time <= now };
       })
       .toReversed();
   }

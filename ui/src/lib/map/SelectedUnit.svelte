@@ -5,7 +5,9 @@
   import { type InFormation, type Schemas, urlOf } from '#lib/api/routes.ts';
   import Name from '#lib/components/Name.svelte';
   import DeviceLink from '#lib/devices/DeviceLink.svelte';
+  import ClockFault from '#lib/documents/ClockFault.svelte';
   import { documentPage } from '#lib/documents/address.ts';
+  import { clockParam } from '#lib/documents/clock.ts';
   import { cellText } from '#lib/documents/columns.ts';
   import { pairFields } from '#lib/documents/pairs.ts';
   import { Poll } from '#lib/map/poll.svelte.ts';
@@ -32,7 +34,8 @@
     urlOf(
       '/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions',
       { ...formation, document_id },
-      { until: at, limit: 1 },
+      // At the present, the latest version is the last to have arrived, whatever its device's clock says.
+      { until: at, limit: 1, clock: at ? clockParam() : 'gateway' },
     ),
   );
   const latest = new Poll<Schemas['ObservedVersion'][]>(1);
@@ -56,7 +59,7 @@
   </div>
   <div class="row links">
     <a href={address}>Open document</a>
-    <a href={urlOf(address, {}, { tab: 'versions', at })}>List versions</a>
+    <a href={urlOf(address, {}, { tab: 'versions', at, clock: clockParam() })}>List versions</a>
     {#if isOnMap}<DeviceLink
         org={formation.org_id}
         formation={formation.app_id}
@@ -76,9 +79,8 @@
   <p class="quiet">
     {#if fields.length > VALUES_MAX}The document has {counted(fields.length - VALUES_MAX, 'more value')}.{/if}
     {#if unit}
-      {unit.position.latitude.toFixed(5)}, {unit.position.longitude.toFixed(5)} at {clockTime(
-        unit.observedAt,
-      )}.
+      {unit.position.latitude.toFixed(5)}, {unit.position.longitude.toFixed(5)} at {clockTime(unit.time)}.
+      <ClockFault time={unit.deviceTime} />
     {:else}
       Not on the map{at ? ' at this time' : ''}.
     {/if}

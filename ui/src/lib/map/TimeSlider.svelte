@@ -11,7 +11,13 @@
   /** Each time is a query with an audit entry of its own, so the slider must rest for this long first. */
   const SETTLE_MS = 400;
 
-  let { from, requestedAt }: { from: number; requestedAt?: number } = $props();
+  interface Props {
+    from: number;
+    requestedAt?: number;
+    /** Says whose time this is, if there are two. */
+    whose?: string;
+  }
+  let { from, requestedAt, whose = '' }: Props = $props();
   let dragged = $state<{ step: number; at?: number }>();
   let timer: ReturnType<typeof setTimeout>;
   const at = $derived(dragged ? dragged.at : numberParam('at'));
@@ -43,7 +49,7 @@
     oninput={({ currentTarget }) => drag(currentTarget.valueAsNumber)}
   />
   <small class="shown">
-    {#if at}as of {clockTime(at)}{:else}<State {...freshnessOf(requestedAt, connection)} />{/if}
+    {#if at}as of {clockTime(at)} {whose}{:else}<State {...freshnessOf(requestedAt, connection)} />{/if}
   </small>
   <button disabled={!at} onclick={() => setParams({ at: '' })}>Now</button>
 </div>

@@ -3,6 +3,7 @@
 import { SvelteMap } from 'svelte/reactivity';
 import { readOnce } from '#lib/api/client.ts';
 import type { InFormation } from '#lib/api/routes.ts';
+import type { Clock } from '#lib/documents/clock.ts';
 import { FEW_UNITS_MAX, LABEL_FIELDS, type Unit, unitsOf } from '#lib/map/units.ts';
 
 const POSITIONS_MAX = 200;
@@ -13,12 +14,15 @@ export class Tails {
   #loading = Promise.resolve();
   #isClosed = false;
 
-  constructor(readonly formation: InFormation) {}
+  constructor(
+    readonly formation: InFormation,
+    readonly clock: Clock,
+  ) {}
 
   /** Returns each unit's positions up to its present one, oldest first. */
   of(units: Unit[]): Unit[][] {
     return (units.length > FEW_UNITS_MAX ? [] : units).map((unit) => [
-      ...(this.#tails.get(unit.key) ?? []).filter(({ observedAt }) => observedAt < unit.observedAt),
+      ...(this.#tails.get(unit.key) ?? []).filter(({ time }) => time < unit.time),
       unit,
     ]);
   }
@@ -36,8 +40,8 @@ export class Tails {
   }
 
   #append(key: string, earlier: Unit[], later: Unit[]) {
-    const last = earlier.at(-1)?.observedAt ?? 0;
-    const all = [...earlier, ...later.filter(({ observedAt }) => observedAt > last)];
+    const last = earlier.at(-1)?.time ?? 0;
+    const all = [...earlier, ...later.filter(({ time }) => time > last)];
     this.#tails.set(key, all.slice(-POSITIONS_MAX));
   }
 
@@ -47,8 +51,8 @@ export class Tails {
     const versions = await readOnce(
       '/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions',
       { ...this.formation, document_id },
-      { fields: LABEL_FIELDS.join(), limit: POSITIONS_MAX },
+      { fields: LABEL_FIELDS.join(), limit: POSITIONS_MAX, clock: this.clock },
     ).catch(() => []);
-    this.#append(document_id, unitsOf(versions).toReversed(), this.#tails.get(document_id) ?? []);
+    this.#append(document_id, unitsOf(versions, this.clock).toReversed(), this.#tails.get(document_id) ?? []);
   }
 }

@@ -1,4 +1,5 @@
 import type { Schemas } from '#lib/api/routes.ts';
+import { type Clock, timeOf } from '#lib/documents/clock.ts';
 import { valueAt } from '#lib/documents/columns.ts';
 import type { Coordinates, Point } from '#lib/map/view.ts';
 
@@ -12,7 +13,9 @@ export interface Unit {
   key: string;
   label: string;
   position: Coordinates;
-  observedAt: number;
+  /** By the clock that the map goes by. */
+  time: number;
+  deviceTime: Schemas['ObservedVersion']['device_time'];
   /** Whether the device that the document describes is silent. */
   isSilent: boolean;
 }
@@ -24,12 +27,17 @@ export type PlacedUnit = Unit & Point;
  * Skips versions without a position. `silent` has the IDs of the silent devices. A document describes the device that
  * its key or label names. Its sender proves nothing, because that may be a relay.
  */
-export function unitsOf(versions: Schemas['ObservedVersion'][], silent = new Set<string>()): Unit[] {
-  return versions.flatMap(({ doc_id, position, last_modified, content }) => {
+export function unitsOf(
+  versions: Schemas['ObservedVersion'][],
+  clock: Clock,
+  silent = new Set<string>(),
+): Unit[] {
+  return versions.flatMap((version) => {
+    const { doc_id, position, device_time, content } = version;
     if (!position) return [];
     const names = LABEL_FIELDS.map((field) => valueAt(content, field));
     const label = names.find((name): name is string => typeof name === 'string' && !!name.trim()) ?? doc_id;
     const isSilent = silent.size > 0 && [label, ...doc_id.split(/[:/]/)].some((name) => silent.has(name));
-    return { key: doc_id, label, position, observedAt: last_modified, isSilent };
+    return { key: doc_id, label, position, time: timeOf(version, clock), deviceTime: device_time, isSilent };
   });
 }

@@ -95,6 +95,7 @@ export const DELIVERY_FIELDS: FieldSpec[] = [
     advanced: true,
   },
   { name: 'unwrap_value', label: "Unwrap the JSON in peat-node's documents", kind: 'check', advanced: true },
+  { name: 'device_time', label: "Add the device's time to events", kind: 'check', advanced: true },
   ...COMMON_OPTIONS,
 ];
 
@@ -114,6 +115,7 @@ export function sinkValues(sink: Sink): Values {
       order,
       attempts_max,
       unwrap_value,
+      device_time: sink.device_time ?? false,
       payload,
       drop: redact?.drop,
       hash: redact?.hash,
@@ -133,6 +135,7 @@ function bodyOf(form: Entered, stored?: Sink) {
     attempts_max: form.integer('attempts_max'),
     // Omitted if it is the default, which a cluster in the middle of an upgrade can't store.
     unwrap_value: form.flag('unwrap_value') ? undefined : false,
+    device_time: form.flag('device_time') ? undefined : false,
     payload: form.optional<Sink['payload']>('payload'),
     redact: { drop: form.list('drop'), hash: form.list('hash') },
     accept_similar_fields: form.flag('accept_similar_fields') || undefined,
@@ -162,7 +165,14 @@ export function createSink({ org_id }: InOrganization, values: Values = {}): Act
     dialog: {
       title: `New sink in ${org_id}`,
       submit: 'Create',
-      values: { kind: 'Webhook', 'S3/name': 'events', payload: 'state', unwrap_value: 'true', ...values },
+      values: {
+        kind: 'Webhook',
+        'S3/name': 'events',
+        payload: 'state',
+        unwrap_value: 'true',
+        device_time: 'true',
+        ...values,
+      },
       fields: (form) => [
         NAME,
         KIND_FIELD,
@@ -209,6 +219,7 @@ export function changeSink(sink: Sink): Act {
     name: form.text('name'),
     attempts_max: form.integer('attempts_max') ?? 0,
     unwrap_value: form.flag('unwrap_value'),
+    device_time: form.flag('device_time'),
   });
   const preview = (form: Entered, base: Entered) =>
     send('post', '/orgs/{org_id}/sinks/{sink_id}/preview', sink, {

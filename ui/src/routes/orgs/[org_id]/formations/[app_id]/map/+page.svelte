@@ -1,10 +1,11 @@
 <script lang="ts">
-  import { onMount, untrack } from 'svelte';
+  import { untrack } from 'svelte';
   import { page } from '$app/state';
   import { numberParam, param, pickParams, setParams } from '#lib/address.ts';
   import { read } from '#lib/api/cache.ts';
   import { connection } from '#lib/api/connection.svelte.ts';
   import { type Schemas, urlOf } from '#lib/api/routes.ts';
+  import { session } from '#lib/api/session.svelte.ts';
   import Failure from '#lib/components/Failure.svelte';
   import Filter from '#lib/components/Filter.svelte';
   import Name from '#lib/components/Name.svelte';
@@ -13,8 +14,12 @@
   import State from '#lib/components/State.svelte';
   import Table from '#lib/components/Table.svelte';
   import Time from '#lib/components/Time.svelte';
+  import ClockFault from '#lib/documents/ClockFault.svelte';
+  import ClockFilter from '#lib/documents/ClockFilter.svelte';
+  import { SELECTOR_EXAMPLE } from '#lib/devices/labels.ts';
   import KeepVersionsHint from '#lib/documents/KeepVersionsHint.svelte';
   import QueryWarnings from '#lib/documents/QueryWarnings.svelte';
+  import { clockParam, hasDeviceTime } from '#lib/documents/clock.ts';
   import { readKeptMs } from '#lib/formations/policies.ts';
   import MapView from '#lib/map/MapView.svelte';
   import SelectedUnit from '#lib/map/SelectedUnit.svelte';
@@ -39,6 +44,7 @@
       .filter(Boolean) ?? [],
   );
   const at = $derived(numberParam('at'));
+  const clock = $derived(clockParam());
   const now = $derived(at ?? connection.now);
   const staleMs = $derived(numberParam('stale') ?? STALE_MS_DEFAULT);
   // Full-history documents have a past without a policy, but a longer slider would be too coarse.
@@ -48,9 +54,10 @@
   // Repetitions of a query share an audit entry, so its parameters must not depend on the viewport.
   const url = $derived(
     urlOf('/orgs/{org_id}/formations/{app_id}/query', formation, {
-      ...pickParams('collection', 'prefix', 'filter'),
+      ...pickParams('collection', 'prefix', 'selector', 'filter'),
       bbox: '-180,-90,180,90',
       at,
+      clock,
       ...PAGE,
     }),
   );
@@ -60,19 +67,31 @@
   const silent = $derived(
     at ? [] : read('/orgs/{org_id}/formations/{app_id}/devices', formation, { filter: 'state:silent' }).data,
   );
+  const documents = $derived(query.result?.pages.flatMap((one) => one.documents) ?? []);
+  const isTimed = $derived(hasDeviceTime(documents));
+  const whose = $derived(isTimed ? `by the ${clock ?? 'device'}'s time` : '');
   const units = $derived(
     unitsOf(
-      query.result?.pages.flatMap(({ documents }) => documents) ?? [],
+      documents,
+      clock,
       new Set(silent?.flatMap(({ endpoint_id, node_id }) => [endpoint_id, node_id ?? endpoint_id])),
     ),
   );
 
-  const tails = new Tails(untrack(() => formation));
+  const tails = $derived(
+    new Tails(
+      untrack(() => formation),
+      clock,
+    ),
+  );
   $effect(() => {
-    const latest = units;
-    untrack(() => tails.extend(latest));
+    const [current, latest] = [tails, units];
+    untrack(() => current.extend(latest));
   });
-  onMount(() => () => tails.close());
+  $effect(() => {
+    const current = tails;
+    return () => current.close();
+  });
 
   const document_id = $derived(param('unit'));
   const selected = $derived(units.find(({ key }) => key === document_id));
@@ -81,7 +100,7 @@
       urlOf(
         '/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions',
         { ...formation, document_id },
-        PAGE,
+        { ...PAGE, clock },
       ),
   );
   // A link may name a document before it exists. Reading it fails then, and starts again when it is on the map.
@@ -91,7 +110,7 @@
     void isOnMap;
     return versions?.follow(trailUrl, true);
   });
-  const trail = $derived(unitsOf(versions?.result?.pages.flat() ?? []).toReversed());
+  const trail = $derived(unitsOf(versions?.result?.pages.flat() ?? [], clock).toReversed());
 
   /** The keys of a cluster that no zoom separates. The table then lists only these. */
   let stacked = $state.raw<Set<string>>();
@@ -110,6 +129,9 @@
 
 <div class="row filters">
   <Filter name="filter" label="Filter" placeholder="battery < 20, then Enter" onEnter />
+  {#if session.may('certificate:read', formation)}
+    <Filter name="selector" label="Devices" placeholder="{SELECTOR_EXAMPLE}, then Enter" onEnter />
+  {/if}
   <Filter name="prefix" label="Key prefix" />
   <Filter name="collection" label="Collection" choices={[['', 'all'], ...collections]} />
   <Filter
@@ -123,6 +145,7 @@
     ]}
   />
   <Filter name="at" label="As of ({zoneName()})" time />
+  <ClockFilter isRelevant={isTimed} />
 </div>
 {#if query.problem}<Failure problem={query.problem} />{/if}
 {#if query.result}
@@ -147,13 +170,14 @@
       <SelectedUnit {formation} {document_id} unit={selected} {at}>
         {#if trail.length > 1}
           Its trail has {versions?.result?.hasMore ? 'the latest ' : ''}{amount(trail.length)} positions since
-          {clockTime(trail[0].observedAt)}.
+          {clockTime(trail[0].time)}{whose && `, ${whose}`}.
         {:else if versions?.result?.pages.flat().length === 1}
           <KeepVersionsHint {formation} />
         {/if}
       </SelectedUnit>
     {/snippet}
     <TimeSlider
+      {whose}
       from={Math.min(now, Math.max(createdAt, connection.now - pastMs))}
       requestedAt={query.result.url === url ? query.result.requestedAt : undefined}
     />
@@ -170,21 +194,22 @@
       label="Positions"
       rows={listed}
       key={({ key }) => key}
-      filters={['filter', 'collection', 'prefix', 'at']}
+      filters={['filter', 'selector', 'collection', 'prefix', 'at']}
       columns={['Document', 'Name', 'Latitude', 'Longitude', 'Changed']}
       numeric={['Latitude', 'Longitude', 'Changed']}
       empty="No document has coordinates. The map looks for fields such as lat and lon or latitude and longitude, and for GeoJSON points. A collection policy can name other fields."
     >
-      {#snippet cells({ key, label, position, observedAt, isSilent })}
+      {#snippet cells({ key, label, position, time, deviceTime, isSilent })}
         <td><a href={hrefOf(key)} aria-current={key === document_id || undefined}><Name text={key} /></a></td>
         <td>
           {#if label !== key}<Name text={label} />{/if}
           {#if isSilent}<State tone="warn" text="silent" />{/if}
+          <ClockFault time={deviceTime} isExpected={isTimed} />
         </td>
         <td>{position.latitude.toFixed(5)}</td>
         <td>{position.longitude.toFixed(5)}</td>
         <td class="quiet">
-          <Time at={observedAt} only={at ? 'clock' : 'age'} />{now - observedAt > staleMs ? ', stale' : ''}
+          <Time at={time} only={at ? 'clock' : 'age'} />{now - time > staleMs ? ', stale' : ''}
         </td>
       {/snippet}
     </Table>

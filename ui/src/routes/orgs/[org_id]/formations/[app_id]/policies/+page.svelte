@@ -31,7 +31,7 @@
     >
       <p class="quiet">
         The first policy that matches a collection applies.
-        {#if stored.peat_defaults}Peat's version fields and _deleted apply beneath the policies.{/if}
+        {#if stored.peat_defaults}Peat's version fields, time fields and _deleted apply beneath the policies.{/if}
         {#if totals}Live documents use {amount(totals.live)} of the quota of {amount(totals.quota)}.{/if}
       </p>
       <Table
@@ -44,7 +44,7 @@
           'Soft deletion',
           'Version fields',
           'Keeps versions',
-          'Position',
+          'Position, time',
           '',
         ]}
         empty="No policies: documents stay until a device deletes them."
@@ -56,7 +56,10 @@
           <td>{rule.soft_delete ? 'yes' : 'no'}</td>
           <td><Name text={rule.version_fields?.join(', ') || '–'} /></td>
           <td>{rule.keep_versions_ms ? spellOut(rule.keep_versions_ms) : 'no'}</td>
-          <td><Name text={positionFields(rule).join(', ') || 'detected'} /></td>
+          <td>
+            <Name text={positionFields(rule).join(', ') || 'detected'} />
+            {#if rule.time_field}<p>time: <Name text={rule.time_field} /></p>{/if}
+          </td>
           <td>
             <ActButton act={editPolicy(params, stored, rule)} />
             <ActButton act={removePolicy(params, stored, rule)} />

@@ -6,9 +6,12 @@
   import Name from '#lib/components/Name.svelte';
   import Table from '#lib/components/Table.svelte';
   import Time from '#lib/components/Time.svelte';
+  import ClockFault from '#lib/documents/ClockFault.svelte';
+  import ClockFilter from '#lib/documents/ClockFilter.svelte';
   import QueryForm from '#lib/documents/QueryForm.svelte';
   import QueryWarnings from '#lib/documents/QueryWarnings.svelte';
   import { documentPage } from '#lib/documents/address.ts';
+  import { clockParam, hasDeviceTime } from '#lib/documents/clock.ts';
   import { cellText, deriveColumns, valueAt } from '#lib/documents/columns.ts';
   import { readMatches } from '#lib/documents/matches.ts';
   import type { Choice } from '#lib/forms/fields.ts';
@@ -16,7 +19,7 @@
   import { matches } from '#lib/text/units.ts';
 
   const FORMATS = { csv: 'CSV', ndjson: 'NDJSON', geojson: 'GeoJSON' };
-  const OWN_COLUMNS = { Document: '@key', Changed: '@modified' };
+  const OWN_COLUMNS = { Document: '@key', Changed: '@modified', 'Device time': '@device_time' };
   /** Devices publish their certificates as documents. Those would head a query without conditions, and its export. */
   const CERTIFICATES = 'certificates';
 
@@ -28,6 +31,7 @@
     ...pickParams('collection', 'prefix', 'filter', 'q', 'bbox', 'fields'),
     ...(isDefault && { filter: `@collection != "${CERTIFICATES}"` }),
     at: numberParam('at'),
+    clock: clockParam(),
   });
   const omitsCertificates = $derived(
     isDefault &&
@@ -38,6 +42,7 @@
   const query = $derived({ ...conditions, sort: param('sort') });
   const source = $derived(readMatches(params, query));
   const rows = $derived(source.data);
+  const isTimed = $derived(hasDeviceTime(rows));
   // Counting examines every document, so the first page doesn't wait for it.
   const count = $derived(
     source.hasMore && !query.sort ? readMatches(params, { ...conditions, limit: 1, total: true }) : undefined,
@@ -69,10 +74,12 @@
     ...Object.fromEntries(titles.map((title, index) => [title, paths[index]])),
   });
   const orders = $derived(
-    Object.entries(sorts).flatMap(([title, path]): Choice[] => [
-      [path, `${title} ↑`],
-      [`-${path}`, `${title} ↓`],
-    ]),
+    Object.entries(sorts)
+      .filter(([, path]) => isTimed || path !== '@device_time')
+      .flatMap(([title, path]): Choice[] => [
+        [path, `${title} ↑`],
+        [`-${path}`, `${title} ↓`],
+      ]),
   );
 
   function repeat() {
@@ -90,6 +97,7 @@
       label="Sort by"
       choices={[...new Map([['', 'default'], ...orders] as [string, string][])]}
     />
+    <ClockFilter isRelevant={isTimed && !!query.at} />
     <p class="grow quiet" role="status">
       {matches(total ?? rows.length, typeof total === 'number' || !source.hasMore)}
     </p>
@@ -114,13 +122,19 @@
     scrolls
     key={({ doc_id }) => doc_id}
     filters={['collection', 'prefix', 'filter', 'q', 'bbox', 'at']}
-    columns={['Document', ...titles, 'Changed']}
-    numeric={['Changed']}
+    columns={['Document', ...titles, ...(isTimed ? ['Device time'] : []), 'Changed']}
+    numeric={['Device time', 'Changed']}
     empty="No documents yet. Documents appear when a device connects and syncs them."
   >
-    {#snippet cells({ doc_id, content, last_modified })}
+    {#snippet cells({ doc_id, content, last_modified, device_time })}
       <td>
-        <a href={urlOf(documentPage(params, doc_id), {}, query.at && { tab: 'versions', at: query.at })}>
+        <a
+          href={urlOf(
+            documentPage(params, doc_id),
+            {},
+            query.at && { tab: 'versions', at: query.at, clock: query.clock },
+          )}
+        >
           <Name text={doc_id} />
         </a>
       </td>
@@ -130,6 +144,15 @@
           {#if text}<Name {text} />{/if}
         </td>
       {/each}
+      {#if isTimed}
+        <td class="quiet">
+          {#if device_time?.fallback}
+            <ClockFault time={device_time} isExpected />
+          {:else if device_time}
+            <Time at={device_time.unix_ms} only={query.at ? 'clock' : 'age'} />
+          {/if}
+        </td>
+      {/if}
       <td class="quiet"><Time at={last_modified} only={query.at ? 'clock' : 'age'} /></td>
     {/snippet}
   </Table>
