@@ -27,6 +27,7 @@ const ADDED_SINCE: &[&str] = &[
     "missed_deletion",
     "keys_before_fips",
     "access_decision",
+    "listed_device",
 ];
 
 fn samples(org_id: &str, name: &str) -> Vec<Sample> {
