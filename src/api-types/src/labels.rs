@@ -8,11 +8,13 @@ const NAME_BYTES_MAX: usize = 64;
 const VALUE_BYTES_MAX: usize = 256;
 /// The words of a name that mean a secret.
 const SECRET_WORDS: &str = "apikey credential credentials join kek passcode passphrase passwd password pin privatekey \
-                            privkey psk puk pwd secret secrets seed token";
-/// How secrets begin: the gateway's own tokens and join strings, PEM blocks, and JSON Web Tokens.
-const SECRET_PREFIXES: [&str; 3] = ["peat_", "-----BEGIN", "eyJ"];
-/// Shorter words aren't taken for secrets, so that a value such as `peat_node` is allowed.
-const SECRET_BYTES_MIN: usize = 32;
+                            private privkey psk puk pwd secret secrets seed token";
+/// How a private key in PEM begins.
+const PEM_START: &str = "-----BEGIN";
+/// How the gateway's own tokens and join strings, and JSON Web Tokens, begin.
+const TOKEN_STARTS: [&str; 2] = ["peat_", "eyJ"];
+/// Shorter words aren't taken for tokens, so that a value such as `peat_node` is allowed.
+const TOKEN_BYTES_MIN: usize = 32;
 
 /// Why a label is rejected. The messages never include its value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -63,17 +65,42 @@ pub fn parse_name(text: &str) -> Result<String, LabelError> {
 /// The value is invalid, or looks like a secret.
 pub fn parse_value(name: &str, text: &str) -> Result<Option<String>, LabelError> {
     let value = text.trim();
-    let has_secret = |prefix: &&str| {
-        value.match_indices(prefix).any(|(at, _)| {
-            let word = value[at..].split_whitespace().next().unwrap_or_default();
-            prefix.starts_with('-') || word.len() >= SECRET_BYTES_MIN
-        })
+    let is_secret = |word: &str| {
+        let is_token = |prefix: &&str| word.contains(prefix);
+        word.contains(PEM_START)
+            || (word.len() >= TOKEN_BYTES_MIN && TOKEN_STARTS.iter().any(is_token))
     };
-    if SECRET_PREFIXES.iter().any(has_secret) {
+    if value.split_whitespace().any(is_secret) {
         return Err(LabelError::Secret(name.to_owned()));
     }
     if value.len() > VALUE_BYTES_MAX || value.contains(char::is_control) {
         return Err(LabelError::InvalidValue(name.to_owned()));
     }
     Ok((!value.is_empty()).then(|| value.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_rejected_by_their_name_or_their_form_and_lookalikes_are_not() {
+        for name in
+            ["Password", "Wi-Fi PSK", "join", "Join string", "API key", "token (new)", "SIM PIN"]
+        {
+            assert!(matches!(parse_name(name), Err(LabelError::Secret(_))), "{name}");
+        }
+        for (heading, name) in
+            [("Join date", "join_date"), ("Public key", "public_key"), (" Équipe #", "équipe")]
+        {
+            assert_eq!(parse_name(heading).as_deref(), Ok(name));
+        }
+        let secret = "0123456789abcdef".repeat(20);
+        for value in
+            [format!("use peat_join1_{secret}"), format!("eyJ{secret}"), "-----BEGIN KEY".into()]
+        {
+            assert_eq!(parse_value("note", &value), Err(LabelError::Secret("note".into())));
+        }
+        assert_eq!(parse_value("software", " peat_node 0.4 "), Ok(Some("peat_node 0.4".into())));
+    }
 }

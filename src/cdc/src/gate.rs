@@ -99,6 +99,10 @@ impl Destination for Guarded {
         self.destination.read_back(formations, found)
     }
 
+    fn write_devices(&self) -> BoxFuture<'_, Result<(), Failure>> {
+        self.destination.write_devices()
+    }
+
     fn storable(&self, document: String) -> String {
         self.destination.storable(document)
     }

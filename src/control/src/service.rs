@@ -287,7 +287,7 @@ impl Resources {
                 authenticator.clone(),
                 access_log.clone(),
                 keyring.clone(),
-                rosters.clone(),
+                rosters,
             ),
             journal: Journal::new(store.clone(), authenticator.clone(), access_log.clone()),
             sinks,

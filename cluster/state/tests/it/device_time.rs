@@ -17,7 +17,9 @@ fn append(cluster: &Cluster, events: Vec<NewEvent>) -> Command {
 }
 
 fn head(cluster: &Cluster) -> Document {
-    query::document(&cluster.rows, &org("acme"), &app("alpha"), &doc("tracks:1")).unwrap().unwrap()
+    query::document(&cluster.rows, &org("acme"), &app("alpha"), &doc("tracks:1"))
+        .expect("the rows are readable")
+        .expect("the document exists")
 }
 
 #[test]

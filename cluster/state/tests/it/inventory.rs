@@ -28,7 +28,9 @@ fn token_for(name: &str, id: &str) -> Command {
 }
 
 fn listed(cluster: &Cluster) -> usize {
-    query::listed_devices(&cluster.rows, &org("acme"), &app("alpha")).unwrap().len()
+    query::listed_devices(&cluster.rows, &org("acme"), &app("alpha"))
+        .expect("the rows are readable")
+        .len()
 }
 
 #[test]
