@@ -60,7 +60,8 @@ test('the demo shows a fleet, and loses nothing when a link is cut and the leade
     await page.goto(`${spare.url}/_/`);
     const devices = page.getByRole('table', { name: 'Devices' }).locator('[data-row]');
     const device = (name: string) => devices.filter({ has: page.locator('.first', { hasText: name }) });
-    await expect(devices).toHaveCount(DEVICES);
+    await expect(devices).toHaveCount(DEVICES + 1);
+    await expect(device('truck-4')).toContainText('not enrolled');
     await expect(device('truck-1')).toContainText(/\sconnected/);
     await expect(device('team-1')).toContainText(/relayed.*relay-1/s);
     // The device becomes overdue during the next steps.

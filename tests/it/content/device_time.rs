@@ -224,7 +224,7 @@ fn a_formation_without_defaults_is_unchanged_until_a_policy_names_a_time_field()
         // The leader reads the new policy shortly after it is stored.
         let time = wait_for("a version with a time", TIMEOUT, || {
             step += 1;
-            let (step, fixture) = (step, &fixture);
+            let fixture = &fixture;
             put_fields(&device, key, &json!({"step": step, "gps": {"time": start + step}}));
             async move {
                 let time = fixture.wait_step(key, step).await["device_time"].clone();

@@ -78,6 +78,7 @@ fn an_imported_fleet_is_listed_labeled_selected_and_reported_to_its_team() {
             site.json("document query field --selector 'team = \"north\"' --collection fleet");
         assert_eq!(column(&north, "doc_id"), ["fleet:truck-1/position"]);
         assert_eq!(select(&site, "team = \"own\""), [""; 0]);
+        site.until("device list field --links", |all| column(all, "node_id").len() == 2).await;
         let links = site.json("device list field --links --selector 'serial = \"007\"'");
         assert_eq!(column(&links, "node_id"), ["boat-1"]);
         assert_eq!(site.json("problems"), json!([]));

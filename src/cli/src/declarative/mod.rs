@@ -151,7 +151,7 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), Failure> {
 
 /// Prints how the cluster differs from the files. Needs only read permissions, and reads no secret.
 pub(crate) async fn diff(arguments: DiffArguments) -> Result<(), Failure> {
-    let (_, desired, live, report) = arguments.read().await?;
+    let (_, desired, live, report) = arguments.read(true).await?;
     let plan = checked_plan(&desired, &live, Options { prune: true, update_secrets: false })?;
     report.plan(&plan)?;
     report.finish(&plan)?;
@@ -165,7 +165,7 @@ pub(crate) async fn diff(arguments: DiffArguments) -> Result<(), Failure> {
 /// Changes the cluster to match the files.
 pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), Failure> {
     let ApplyArguments { prune, dry_run, update_secrets, confirmed, warnings, input } = arguments;
-    let (client, desired, live, mut report) = input.read().await?;
+    let (client, desired, live, mut report) = input.read(prune).await?;
     let mut plan = checked_plan(&desired, &live, Options { prune, update_secrets })?;
     let prepared = check::prepare(&client, &desired, &live, &mut plan, confirmed).await;
     report.plan(&plan)?;
@@ -196,12 +196,12 @@ fn confirm_plan(plan: &Plan<'_>, warnings: Warnings, is_dry_run: bool) -> Result
 
 impl DiffArguments {
     /// Reads the files, and the part of the cluster that they cover.
-    async fn read(self) -> Result<(Client, Desired, Live, Report), Failure> {
+    async fn read(self, prune: bool) -> Result<(Client, Desired, Live, Report), Failure> {
         let desired = Desired::read(&self.files);
         let mut desired = desired.map_err(|problems| rejected(Exit::Rejected, &problems))?;
         let context = self.connection.connect(&Process)?;
         let live = Live::read_for(&context.client, &desired).await?;
-        stored_defaults::keep(&mut desired, &live);
+        stored_defaults::keep(&mut desired, &live, prune);
         let unexpanded = desired.resources.iter().flat_map(variables::warnings);
         let of_files = unexpanded.chain(ports::mismatches(&desired, &live)).collect();
         let unmanaged = Box::pin(unmanaged::find(&context.client, &desired, &live)).await;

@@ -60,7 +60,10 @@ fn is_named(new: &Resource, old: &Resource) -> bool {
 }
 
 fn is_identical(new: &Resource, old: &Resource) -> bool {
-    agree(new, old, |path| path != "name" && path != "enabled" && !path.starts_with("credentials."))
+    // The gateway sets `device_time` itself if a file omits it.
+    agree(new, old, |path| {
+        !["name", "enabled", "device_time"].contains(&path) && !path.starts_with("credentials.")
+    })
 }
 
 fn has_same_destination(new: &Resource, old: &Resource) -> bool {

@@ -5,12 +5,16 @@ use peat_gateway_api_types::SinkType;
 
 use super::files::Desired;
 use super::live::Live;
+use super::renames;
 use super::resource::Spec;
 
 /// Fills in such fields of the files' resources from the stored ones.
-pub(super) fn keep(desired: &mut Desired, live: &Live) {
+pub(super) fn keep(desired: &mut Desired, live: &Live, prune: bool) {
+    let renamed = renames::find(desired, live, prune);
     for declared in &mut desired.resources {
-        let Some(stored) = live.resources.get(&declared.resource.key()) else { continue };
+        let key = declared.resource.key();
+        let stored = live.resources.get(&key).or_else(|| renamed.get(&key).copied());
+        let Some(stored) = stored else { continue };
         match (&mut declared.resource.spec, &stored.resource.spec) {
             (Spec::Sink(new), Spec::Sink(old)) => {
                 new.device_time = new.device_time.or(old.device_time);

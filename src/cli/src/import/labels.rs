@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_api_types::audit::export::text_cell;
+use peat_gateway_api_types::audit::export::{escape_formulas, text_cell};
 use peat_gateway_api_types::labels::{LABEL_HEADING_PREFIX, normalized, parse_name, parse_value};
 use peat_gateway_state::record::{LABELS_BYTES_MAX, LABELS_MAX, LabelChanges, Labels};
 
@@ -125,9 +125,27 @@ pub(super) fn changes(cells: &BTreeMap<String, Cell>, current: &Labels) -> Label
 /// Removes the apostrophes with which an export keeps a spreadsheet from evaluating a text.
 pub(super) fn unescaped(cell: &str) -> String {
     let parts = cell.split_inclusive(';').map(|part| {
-        let bare = part.strip_prefix('\'');
-        bare.filter(|bare| text_cell(bare) != *bare).unwrap_or(part)
+        // Beside a separator, even a plain negative number is escaped.
+        let is_escaped = |bare: &&str| escape_formulas(&format!("{bare};")).starts_with('\'');
+        part.strip_prefix('\'').filter(is_escaped).unwrap_or(part)
     });
-    let text: String = parts.collect();
-    if text_cell(&text) == cell { text } else { cell.to_owned() }
+    let number = cell.strip_prefix('\'').unwrap_or(cell).to_owned();
+    let texts = [parts.collect(), number];
+    let original = texts.into_iter().find(|text| text != cell && text_cell(text) == cell);
+    original.unwrap_or_else(|| cell.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_short_text_without_quotes_reads_back_from_its_exported_cell() {
+        const PARTS: [&str; 12] = ["=", "-", "+", "@", "0", "7", "1e3", ";", ",", " ", ".", "x"];
+        for number in 0..PARTS.len().pow(4) {
+            let part = |place: u32| PARTS[number / PARTS.len().pow(place) % PARTS.len()];
+            let text: String = (0..4).map(part).collect();
+            assert_eq!(unescaped(&table::clean(&text_cell(text.trim()))), text.trim());
+        }
+    }
 }

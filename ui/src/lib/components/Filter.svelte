@@ -62,7 +62,7 @@
     flex-basis: 200px;
   }
   .long {
-    flex: 2 1 240px;
+    flex: 2 1 var(--long-filter-width, 240px);
     max-width: none;
   }
 </style>

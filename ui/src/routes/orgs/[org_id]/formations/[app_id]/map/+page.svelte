@@ -127,10 +127,11 @@
     urlOf(page.url.pathname, {}, { ...Object.fromEntries(page.url.searchParams), unit, view: undefined });
 </script>
 
-<div class="row filters">
+<!-- A second row of filters would push the slider below the window. -->
+<div class="row filters" style:--long-filter-width="140px">
   <Filter name="filter" label="Filter" placeholder="battery < 20, then Enter" onEnter />
   {#if session.may('certificate:read', formation)}
-    <Filter name="selector" label="Devices" placeholder="{SELECTOR_EXAMPLE}, then Enter" onEnter />
+    <Filter name="selector" label="Devices" placeholder={SELECTOR_EXAMPLE} onEnter />
   {/if}
   <Filter name="prefix" label="Key prefix" />
   <Filter name="collection" label="Collection" choices={[['', 'all'], ...collections]} />
