@@ -196,7 +196,10 @@ fn check_fleet(dev: &mut Dev, port: u16) {
     });
     assert!(!query(&["--collection", "units", "--filter", "battery lt 20"]).is_empty());
     query(&["--at", "30s"]);
-    assert_eq!(listed(port, &["device", "list", "field"]).len(), 12);
+    assert_eq!(listed(port, &["device", "list", "field"]).len(), 13);
+    let spare =
+        ["device", "list", "field", "--selector", r#"team = "north" and @state = "not_enrolled""#];
+    assert_eq!(listed(port, &spare).len(), 1);
     dev.wait_device("truck-2", "link=64kbit/s state=connected");
     dev.wait_device("team-1", "link=via-relay-1 state=relayed");
     let events = events(&dev.data.join("sink"));
