@@ -4,13 +4,12 @@ use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::query::{
     AsOfQuery, DocumentChangesQuery, DocumentDecodingQuery, DocumentFilterQuery, DocumentForm,
-    DocumentOrder, DocumentOrderQuery, DocumentQuery, ListQuery, PageQuery,
+    DocumentOrder, DocumentOrderQuery, DocumentQuery, KeyCountQuery, ListQuery, PageQuery,
 };
 use peat_gateway_api_types::{DocumentChange, DocumentCounts, DocumentView, SummaryView};
-use peat_gateway_control::Error;
-use peat_gateway_control::documents::listing::{Position, Selection};
+use peat_gateway_control::documents::listing::{ListingPage, Selection};
+use peat_gateway_control::documents::sorted_listing::position_in;
 use peat_gateway_control::documents::{Form, ReadOptions};
-use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::record::Decoding;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -20,7 +19,8 @@ use super::paging::{Paging, cursor_after, next_page_url, page_limit};
 use super::query::invalid_parameter;
 use super::request::{Ids, ReadRequest};
 use super::response::{ApiResponse, HandlerResult};
-use super::selection::{ROWS_MAX, Selection as RowSelection};
+use super::selection::Selection as RowSelection;
+use super::selection::documents::NewestFirst;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -43,50 +43,52 @@ fn selection(filter: DocumentFilterQuery) -> Selection {
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents",
     tag = "documents",
-    params(DocumentFilterQuery, DocumentOrderQuery, PageQuery, ListQuery),
+    params(DocumentFilterQuery, DocumentOrderQuery, KeyCountQuery, PageQuery, ListQuery),
     responses((status = 200, body = [SummaryView]))
 )]
 async fn list_documents(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     uri: Uri,
-    request: ReadRequest<(DocumentFilterQuery, DocumentOrderQuery, PageQuery, ListQuery)>,
+    request: ReadRequest<(
+        DocumentFilterQuery,
+        DocumentOrderQuery,
+        KeyCountQuery,
+        PageQuery,
+        ListQuery,
+    )>,
 ) -> HandlerResult<Vec<SummaryView>> {
-    let (filter, sort, page, mut list) = request.parameters;
+    let (filter, sort, keys, page, mut list) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
     let newest_first = sort.order == Some(DocumentOrder::Newest);
     if newest_first && list.is_given() {
         list.sort.get_or_insert_with(|| "-last_modified".to_owned());
     }
-    if let Some(rows) = RowSelection::parse(list, cursor.as_deref(), limit)? {
-        let documents = &api.service.documents;
-        let start = Position::ByKey(None);
-        let all =
-            documents.list(&request.call, (&org, &app), selection(filter), start, ROWS_MAX).await?;
-        return rows.respond(&uri, all, |summary| summary).await;
-    }
-    let position = if newest_first {
-        Position::NewestFirst(cursor.as_deref().map(time_and_key).transpose()?)
+    let documents = &api.service.documents;
+    let call = &request.call;
+    let formation = (org.as_str(), app.as_str());
+    let selection = selection(filter);
+    let position = cursor.as_deref().map(position_in);
+    let rows = RowSelection::parse(list, position, limit)?;
+    let has_total = rows.is_some();
+    let counts_keys = rows.is_none() && keys.key_count != Some(false);
+    let page = ListingPage { limit, cursor: cursor.clone(), counts_keys };
+    let link = |cursor: &str| next_page_url(&uri, "cursor", cursor_after(cursor));
+    let reply = if let Some(order) = rows {
+        documents.list_sorted(call, formation, selection, order, page).await?
+    } else if newest_first {
+        let order = NewestFirst::parse(position)?;
+        documents.list_sorted(call, formation, selection, order, page).await?
     } else {
-        Position::ByKey(cursor.map(DocumentKey::from_trusted))
+        let reply = documents.list(call, formation, selection, page).await?;
+        let last = reply.value.items.last().filter(|_| reply.value.more);
+        let next = last.map(|last| link(&last.doc_id));
+        return Ok(ApiResponse::of(reply, |page| page.items).with_next_page(next));
     };
-    let reply = api
-        .service
-        .documents
-        .list(&request.call, (&org, &app), selection(filter), position, limit)
-        .await?;
-    let next = reply.value.items.last().filter(|_| reply.value.more).map(|last| {
-        let time = if newest_first { format!("{} ", last.last_modified) } else { String::new() };
-        next_page_url(&uri, "cursor", cursor_after(&format!("{time}{}", last.doc_id)))
-    });
-    Ok(ApiResponse::of(reply, |page| page.items).with_next_page(next))
-}
-
-fn time_and_key(cursor: &str) -> Result<(u64, DocumentKey), Error> {
-    let read = cursor
-        .split_once(' ')
-        .and_then(|(time, key)| Some((time.parse().ok()?, DocumentKey::from_trusted(key))));
-    read.ok_or_else(|| invalid_parameter("cursor", "belongs to a different sort order"))
+    let next = reply.value.next_cursor.as_deref().map(link);
+    let total = reply.value.total;
+    let response = ApiResponse::of(reply, |page| page.documents).with_next_page(next);
+    Ok(if has_total { response.with_total(total) } else { response })
 }
 
 /// Returns the number and size of a formation's documents, in total and per collection.

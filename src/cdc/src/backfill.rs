@@ -18,9 +18,10 @@ use peat_gateway_state::query;
 use tokio::sync::oneshot;
 
 use super::batch::{Batch, Source};
+use super::coverage;
 use super::journal::{Journal, READ_BYTES_MAX, READ_EVENTS_MAX, read_blocking};
 use super::sinks::Delivery;
-use super::{coverage, snapshot};
+use super::snapshot::Snapshots;
 
 /// Maximum number of documents that one chunk examines. The next one continues after them.
 const EXAMINED_MAX: usize = 100_000;
@@ -113,14 +114,14 @@ fn read<J: Journal>(journal: &J, source: &Source) -> Result<Option<Chunk>, ReadE
         return Ok(None);
     }
     let view = view.as_ref();
+    let snapshots = Snapshots::in_key_order(view, &sink.org_id)?;
     let mut deliveries = Vec::new();
     let mut position = None;
     let mut examined = 0;
     let mut bytes = 0;
     coverage::scan(view, sink, backfill, &mut |app, key, head| {
-        if coverage::is_sent(view, sink, &record, backfill, app, &key, head)?
-            && let Some(snapshot) = snapshot::document(view, &sink.org_id, app, &key)?
-        {
+        if coverage::is_sent(view, sink, &record, backfill, app, &key, head)? {
+            let snapshot = snapshots.of(app, &key, head)?;
             let delivery = Delivery { is_dead_letter: true, ..source.with_copy(snapshot) };
             bytes += delivery.body.len();
             deliveries.push(delivery);

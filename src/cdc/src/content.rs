@@ -18,8 +18,8 @@ use peat_gateway_state::{ReadError, Reader};
 use super::erasures::{Erased, due_erasures};
 use super::journal::{READ_BYTES_MAX, READ_EVENTS_MAX};
 use super::missed_deletions::MissedDeletions;
-use super::snapshot;
 pub use super::snapshot::state;
+use super::snapshot::{self, Snapshots};
 
 /// Maximum number of documents listed per scan. If there are more, the head records are scanned again.
 const SCAN_DOCUMENTS_MAX: usize = 100_000;
@@ -69,6 +69,7 @@ impl Contents {
                 self.listed.insert(*sequence, (app.clone(), key.clone()));
             }
         }
+        let snapshots = Snapshots::in_any_order(view, org_id)?;
         let mut events = Vec::new();
         let mut bytes = 0;
         let end = self.deletions.advance(view, &self.sink, after)?.min(self.through);
@@ -79,11 +80,12 @@ impl Contents {
                 events.push(snapshot::erasure(view, org_id, app, key, &erased.trace)?);
                 continue;
             }
-            let is_wanted = query::document(view, org_id, app, key)?.is_some_and(|head| {
+            let wanted = query::document(view, org_id, app, key)?.filter(|head| {
                 let was_never_seen = head.deleted && head.last_modified < *created_at;
-                filter.matches(app, key, snapshot::kind(&head)) && !was_never_seen
+                filter.matches(app, key, snapshot::kind(head)) && !was_never_seen
             });
-            if is_wanted && let Some(event) = snapshot::document(view, org_id, app, key)? {
+            if let Some(head) = wanted {
+                let event = snapshots.of(app, key, &head)?;
                 bytes += event.event.patches.len();
                 events.push(event);
             }

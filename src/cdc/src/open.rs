@@ -18,7 +18,8 @@ use super::location::Locator;
 use super::render::Renderer;
 use super::sinks::credentials::{DecodeError, SinkCredentials};
 use super::sinks::{Destination, Invalid, Locate, NodeSettings, OpenContext, Settings, Target};
-use super::{coverage, inventory, snapshot};
+use super::snapshot::LiveSnapshots;
+use super::{coverage, inventory};
 use peat_gateway_state::Reader;
 
 /// Everything that is needed to send a sink its events.
@@ -131,7 +132,7 @@ async fn open<J: Journal>(
     let renderer = Arc::new(renderer);
     let reader = Arc::clone(journal);
     let preparer = Arc::clone(&renderer);
-    let org = sink.org_id.clone();
+    let live = LiveSnapshots::new(journal.sink_cache(), sink.org_id.clone());
     let context = OpenContext {
         org: &sink.org_id,
         writer: format!("{}/{}", sink.sink_id, cursor.round.unwrap_or(0)),
@@ -139,7 +140,7 @@ async fn open<J: Journal>(
         epoch: journal.epoch(),
         node,
         documents: Arc::new(move |app, key| {
-            let stored = snapshot::document(reader.view().as_ref(), &org, app, key)?;
+            let stored = live.document(reader.view().as_ref(), app, key)?;
             Ok(stored.map(|stored| preparer.prepare(&stored)))
         }),
         locate: locate(&renderer),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::query::{
     AsOfQuery, DocumentChangesQuery, DocumentDecodingQuery, DocumentFilterQuery, DocumentForm,
-    DocumentOrder, DocumentOrderQuery, DocumentQuery, ErasureQuery, PageQuery,
+    DocumentOrder, DocumentOrderQuery, DocumentQuery, ErasureQuery, KeyCountQuery, PageQuery,
 };
 use peat_gateway_api_types::{
     CollectionCount, DocumentChange, DocumentCounts, DocumentField, DocumentStatus, DocumentView,
@@ -207,10 +207,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .query(&DocumentOrderQuery {
                     order: (newest_first && !sorts_here).then_some(DocumentOrder::Newest),
                 });
-            let page = |limit, cursor| list.clone().query(&PageQuery { limit, cursor });
             let wanted = if sorts_here { usize::MAX } else { lines };
-            let mut rows =
-                Pages::fetch(client, wanted, field!(PageQuery: cursor), page).await?.into_rows();
+            let mut rows = fetch_summaries(&context, list, wanted).await?.into_rows();
             if sorts_here {
                 rows.sort_by_cached_key(|row| field!(SummaryView: last_modified).decode(row));
                 rows.reverse();
@@ -234,7 +232,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Count(selection) => {
             let request =
                 requests::count_documents(org, selection.app.id()).query(&selection.query());
-            let counts = client.send(request).await?.into_json();
+            let response = client.send(request).await?;
+            let DocumentCounts { total, collections } = response.decode()?;
+            if collections.iter().map(|one| one.count.documents).sum::<u64>() < total.documents {
+                let count = collections.len();
+                eprintln!(
+                    "note: only the first {count} collections are listed; select others with --prefix"
+                );
+            }
+            let counts = response.into_json();
             match (context.format, field!(DocumentCounts: collections).json(&counts).as_array()) {
                 (Format::Table, Some(rows)) => {
                     context.rows(COUNT_COLUMNS, &context.by_name(COUNT_COLUMNS, rows))
@@ -330,6 +336,28 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
     };
     Ok(output::write(&text)?)
+}
+
+/// Fetches the first documents of a listing. A table has no key counts, which saves the gateway from decoding them.
+async fn fetch_summaries(
+    context: &Context,
+    list: Request<Vec<SummaryView>>,
+    lines: usize,
+) -> Result<Pages<SummaryView>, peat_gateway_client::Error> {
+    let fetch = async |list: Request<Vec<SummaryView>>| {
+        let page = |limit, cursor| list.clone().query(&PageQuery { limit, cursor });
+        Pages::fetch(&context.client, lines, field!(PageQuery: cursor), page).await
+    };
+    if context.format == Format::Table {
+        let mut query = KeyCountQuery::default();
+        query.key_count = Some(false);
+        match fetch(list.clone().query(&query)).await {
+            // An older gateway doesn't know the parameter.
+            Err(error) if error.code() == Some("invalid_query") => {}
+            fetched => return fetched,
+        }
+    }
+    fetch(list).await
 }
 
 fn print_status(context: &Context, status: &Value) -> Result<(), Failure> {

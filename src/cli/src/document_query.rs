@@ -237,7 +237,13 @@ impl VersionOptions {
             let page = PageQuery { limit: Some((lines - rows.len()).min(PAGE_ITEMS_MAX)), cursor };
             let request =
                 requests::list_document_versions(org, app, key).query(&query).query(&page);
-            let response = context.client.send(request).await?;
+            let response = match context.client.send(request).await {
+                Err(error) if !rows.is_empty() && error.code() == Some("history_too_long") => {
+                    eprintln!("warning: earlier versions are missing: {error}");
+                    break;
+                }
+                response => response?,
+            };
             rows.extend(response.decode()?);
             cursor = response.next_parameter("cursor");
             if cursor.is_none() {

@@ -49,7 +49,8 @@ impl<T> Pages<T> {
 
     /// Returns the items.
     pub(super) fn into_rows(self) -> Vec<Value> {
-        self.0.into_iter().flat_map(|page| items(page.json()).to_vec()).collect()
+        let rows = |page: Response<Vec<T>>| page.into_json().as_array_mut().map(std::mem::take);
+        self.0.into_iter().filter_map(rows).flatten().collect()
     }
 
     /// Returns the items as one array, with numbers exactly as received.

@@ -19,6 +19,11 @@ use super::{Error, LoadedDocument, texts};
 
 /// Total patch size in bytes at which a page is cut short.
 const PAGE_BYTES: usize = 4 << 20;
+/// Maximum number of changes that a replay returns for later pages, and the size of their patches.
+const AHEAD_CHANGES_MAX: usize = 64 << 10;
+const AHEAD_BYTES_MAX: usize = 16 << 20;
+/// A change's approximate memory without its patches.
+const CHANGE_BYTES: usize = 640;
 /// Time after which a page is cut short. Computing each change's patches takes a pass over the document.
 const PAGE_TIME: Duration = Duration::from_secs(2);
 /// Maximum size of one replayed change's patches. Beyond it, they are a `put` of the whole content.
@@ -33,17 +38,65 @@ pub struct ChangePage {
     pub more: bool,
 }
 
+impl ChangePage {
+    /// Shortens this to one page of up to `limit` changes, and returns the others if there are any.
+    pub fn split_off(&mut self, limit: usize) -> Option<Self> {
+        let mut count = 0;
+        let mut bytes = 0;
+        while count < limit
+            && bytes < PAGE_BYTES
+            && let Some(change) = self.items.get(count)
+        {
+            bytes += change.patches.get().len();
+            count += 1;
+        }
+        let page = self.items.drain(..count).collect();
+        let rest = Self { items: std::mem::replace(&mut self.items, page), more: self.more };
+        self.more |= !rest.items.is_empty();
+        (!rest.items.is_empty()).then_some(rest)
+    }
+
+    /// Returns the approximate memory, in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        self.items.iter().map(|change| CHANGE_BYTES + change.patches.get().len()).sum()
+    }
+}
+
 impl LoadedDocument<'_> {
-    /// Returns up to `limit` changes with numbers less than `before`.
+    /// Returns a text that stays the same only while the changes keep their numbers, and aren't erased.
+    ///
+    /// # Errors
+    /// The state can't be read.
+    pub fn history_id(&self) -> Result<String, Error> {
+        let Self { reader, org, app, key, record, trimmed_changes, .. } = self;
+        let mesh_id = query::formation(*reader, org, app)?.map(|formation| formation.mesh_id);
+        let erased_at = query::erased_document(*reader, org, app, key)?.map(|erased| erased.index);
+        let roots = match &self.state {
+            State::Materialized(document) => document.roots(),
+            State::Automerge(_) => &[],
+        };
+        let base = record.base_sequence;
+        Ok(format!(
+            "{org}/{app} {mesh_id:?} {key:?} {erased_at:?} {roots:?} {base} {trimmed_changes}"
+        ))
+    }
+
+    /// Returns up to `limit` changes with numbers less than `before`, or up to `ahead` if that takes a replay from the
+    /// start of the history.
     ///
     /// # Errors
     /// The changes are too far from a checkpoint.
-    pub fn page(&self, before: Option<usize>, limit: usize) -> Result<ChangePage, Error> {
+    pub fn page(
+        &self,
+        before: Option<usize>,
+        limit: usize,
+        ahead: usize,
+    ) -> Result<ChangePage, Error> {
         let last = before.unwrap_or(usize::MAX).saturating_sub(1).min(self.change_count());
         let items = match &self.state {
             State::Automerge(document) => self.changes(document, last, limit)?,
             State::Materialized(_) if last <= self.trimmed_changes => Vec::new(),
-            State::Materialized(_) => self.replayed_changes(last, limit)?,
+            State::Materialized(_) => self.replayed_changes(last, limit, ahead)?,
         };
         let more = items.last().is_some_and(|oldest| oldest.number > self.trimmed_changes + 1);
         Ok(ChangePage { items, more })
@@ -100,8 +153,18 @@ impl LoadedDocument<'_> {
 
     /// Like [`LoadedDocument::changes`], for a materialized document. A change's patches apply to the merge of all
     /// lower-numbered changes, as in the journal.
-    fn replayed_changes(&self, last: usize, limit: usize) -> Result<Vec<DocumentChange>, Error> {
+    fn replayed_changes(
+        &self,
+        last: usize,
+        mut limit: usize,
+        ahead: usize,
+    ) -> Result<Vec<DocumentChange>, Error> {
         let timeline = self.timeline_of_page(last, limit)?;
+        let mut bytes_max = PAGE_BYTES;
+        if ahead > limit && timeline.skipped == self.trimmed_changes {
+            limit = ahead.min(AHEAD_CHANGES_MAX);
+            bytes_max = AHEAD_BYTES_MAX;
+        }
         let mut document = timeline.start()?;
         let stored_in = self.state.stored_in();
         let mut page = VecDeque::new();
@@ -129,7 +192,7 @@ impl LoadedDocument<'_> {
                 patches: RawValue::from_string(patches).map_err(Error::internal)?,
             });
             while let Some(oldest) = page.back().map(|oldest| oldest.patches.get().len())
-                && bytes - oldest >= PAGE_BYTES
+                && bytes - oldest >= bytes_max
             {
                 bytes -= oldest;
                 page.pop_back();

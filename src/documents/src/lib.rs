@@ -1,6 +1,8 @@
 //! Reads a stored document: its content at any retained version, its history, its fields, and the versions that devices
 //! disagree on. [`query`] finds documents by their content. The caller authorizes the read, and provides a consistent view of the state.
 
+mod cache;
+mod current;
 mod error;
 mod fields;
 mod history;
@@ -8,7 +10,9 @@ mod listing;
 mod observed;
 mod pace;
 mod past;
+mod pending_versions;
 pub mod query;
+mod read_ahead;
 mod replay;
 #[cfg(test)]
 mod tests;
@@ -27,11 +31,14 @@ use peat_gateway_state::query::{DocumentContent, collection_policies, document_b
 use peat_gateway_state::record::Document;
 use serde_json::value::RawValue;
 
+pub use cache::SinkCache;
+pub use current::{Content, StoredDocument};
 pub use error::Error;
 pub use history::ChangePage;
 use observed::Version;
 use pace::{Pace, UNPACED};
 use past::Then;
+pub use read_ahead::ReadAhead;
 pub use time_field::reported_time;
 use timing::Timing;
 

@@ -36,7 +36,8 @@ impl Version {
         }
     }
 
-    pub(crate) fn bytes(&self) -> usize {
+    /// Returns the size of its JSON.
+    pub fn bytes(&self) -> usize {
         self.json.as_ref().map_or(0, |json| json.len())
     }
 }

@@ -6,17 +6,11 @@ use peat_gateway_state::query::restore_state;
 use peat_gateway_state::record::{Document, PastVersion};
 use peat_gateway_state::{ReadError, Reader, query};
 
-use crate::listing::{Listing, VersionCursor, VersionRange};
+use crate::listing::{Listing, VersionRange, Versions};
 use crate::observed::{NOT_SUPERSEDED, Version};
 use crate::pace::Pace;
-use crate::replay::Window;
 use crate::timing::Timing;
 use crate::{Error, LoadedDocument};
-
-/// The number of versions in the first replay of a listing. Most listings need no more.
-const FIRST_REPLAY_VERSIONS: usize = 64;
-/// The number of versions in each later replay.
-const LATER_REPLAY_VERSIONS: usize = 1024;
 
 /// The past of one formation's documents.
 pub(crate) struct Past<'p> {
@@ -68,51 +62,36 @@ impl<'p> Past<'p> {
             return Ok(Then::Unknown);
         }
         let stored = self.stored(key, record, pace);
-        let window = Window { timing, until: at, end: u64::MAX, count: 1 };
         if timing.is_ordered() {
-            return Ok(self.last_in(&stored, window)?.map_or(Then::Unknown, Then::Superseded));
+            return Ok(self.last_by(&stored, at, timing)?.map_or(Then::Unknown, Then::Superseded));
         }
-        let clock = Clock::Device;
-        let range = VersionRange {
-            from: at,
-            until: at,
-            clock,
-            cursor: None,
-            limit: 1,
-            bytes_max: usize::MAX,
-        };
-        let (mut versions, _) = self.list(key, record, range, timing, pace)?;
-        Ok(match versions.pop() {
+        let mut listing = Listing::new(VersionRange::at(at, Clock::Device), timing);
+        self.scan(&stored, &mut listing)?;
+        Ok(match listing.into_latest() {
             Some(version) if version.document_sequence == record.document_sequence => Then::Current,
             Some(version) => Then::Superseded(version),
             None => {
-                let absence = self.last_in(&stored, window)?.filter(|one| one.modified == 0);
+                let absence = self.last_by(&stored, at, timing)?.filter(|one| one.modified == 0);
                 absence.map_or(Then::Unknown, Then::Superseded)
             }
         })
     }
 
-    /// Returns the superseded version whose period includes the end of a window.
-    fn last_in(
+    /// Returns the superseded version whose period includes a time.
+    fn last_by(
         &self,
         stored: &LoadedDocument<'_>,
-        window: Window,
+        at: u64,
+        timing: Timing,
     ) -> Result<Option<Version>, Error> {
-        let Window { timing, until: at, .. } = window;
         let kept = self.kept_after(stored, at, timing)?;
         if let Some(kept) = kept.filter(|kept| timing.of(kept.from, kept.clock_reading) <= at) {
             return Ok(Some(kept.into()));
         }
-        let mut replayed = stored.replay(window)?;
-        Ok(match replayed.versions.pop() {
-            Some(((superseded_at, _), version)) => {
-                (at < timing.choose(superseded_at, version.until_device_time)).then_some(version)
-            }
-            None => replayed
-                .created_at
-                .filter(|created_at| at < *created_at)
-                .map(|_| Version::default()),
-        })
+        let mut listing = Listing::new(VersionRange::at(at, Clock::Device), timing);
+        let created_at = stored.replay(std::slice::from_ref(&(0..u64::MAX)), &mut listing)?;
+        let absence = created_at.filter(|created_at| at < *created_at).map(|_| Version::default());
+        Ok(listing.into_latest().or(absence))
     }
 
     /// Returns the first kept version whose successor's time is after `at`.
@@ -137,7 +116,7 @@ impl<'p> Past<'p> {
         kept.map(|kept| (stored.pace)().map(|()| kept)).transpose()
     }
 
-    /// Returns a page of versions, latest first, and the cursor of the next. The current version has no content.
+    /// Returns the latest versions of a range. The current version has no content.
     pub(crate) fn list(
         &self,
         key: &DocumentKey,
@@ -145,76 +124,62 @@ impl<'p> Past<'p> {
         range: VersionRange,
         timing: Timing,
         pace: Pace<'_>,
-    ) -> Result<(Vec<Version>, Option<VersionCursor>), ReadError> {
+    ) -> Result<Versions, ReadError> {
         let mut listing = Listing::new(range, timing);
-        let current = (NOT_SUPERSEDED, record.document_sequence);
-        if listing.offer(current, Version::of_head(record)) && !self.erasing.contains(key) {
-            let stored = self.stored(key, record, pace);
-            // A history that can't be replayed ends the listing, which still has the later versions.
-            if let Err(Error::Read(error)) = self.scan(&stored, timing, &mut listing) {
-                return Err(error);
-            }
+        match self.scan(&self.stored(key, record, pace), &mut listing) {
+            Err(Error::Read(error)) => Err(error),
+            scanned => Ok(listing.finish(scanned.err())),
         }
-        Ok(listing.finish())
     }
 
-    /// Offers a listing the superseded versions in the reverse order of their arrival, until it has enough.
-    fn scan(
-        &self,
-        stored: &LoadedDocument<'_>,
-        timing: Timing,
-        listing: &mut Listing,
-    ) -> Result<(), Error> {
-        let until = listing.until();
-        // No version after this one can have a time by `until`.
-        let last = self.kept_after(stored, timing.preceding_max(until), timing)?;
-        let start = last
-            .map(|last| (last.until, last.document_sequence + 1))
-            .into_iter()
-            .chain(listing.before())
-            .min();
-        let end = start.map_or(u64::MAX, |(_, sequence)| sequence);
-        let end = end.min(stored.record.document_sequence);
-        let mut window = Window { timing, until, end, count: FIRST_REPLAY_VERSIONS };
-        let mut offer_with_later = |kept: PastVersion| {
+    /// Offers a listing the current version, then the kept ones in the reverse order of their arrival until it has
+    /// enough, and then those that one replay finds between them.
+    fn scan(&self, stored: &LoadedDocument<'_>, listing: &mut Listing) -> Result<(), Error> {
+        let LoadedDocument { key, record, .. } = stored;
+        let current = (NOT_SUPERSEDED, record.document_sequence);
+        if !listing.offer(current, Version::of_head(record)) || self.erasing.contains(key) {
+            return Ok(());
+        }
+        listing.unreplayed_end = record.document_sequence;
+        let timing = listing.timing;
+        let is_continued = listing.before().is_some();
+        let start = match listing.before() {
+            // No version after this one can have a time within the period.
+            None => self
+                .kept_after(stored, timing.preceding_max(listing.until()), timing)?
+                .map(|last| (last.until, last.document_sequence + 1)),
+            before => before,
+        };
+        // After a clock has gone back, each page may have to scan all kept versions.
+        if is_continued && !timing.is_ordered() {
+            listing.read_ahead();
+        }
+        let mut end =
+            start.map_or(u64::MAX, |(_, sequence)| sequence).min(record.document_sequence);
+        let mut gaps = Vec::new();
+        let mut offer = |kept: PastVersion| {
             (stored.pace)()?;
             let PastVersion { from, until: superseded_at, document_sequence, .. } = kept;
-            let proceeds = Self::scan_replayed(stored, document_sequence + 1, window, listing)?;
-            window.end = document_sequence;
-            // The first row only says that the document didn't exist yet.
-            let position = (superseded_at, document_sequence);
-            Ok::<_, Error>(proceeds && (from == 0 || listing.offer(position, kept.into())))
-        };
-        let mut proceeds = Ok(true);
-        query::scan_past_versions(self.reader, self.formation, &stored.key, start, &mut |kept| {
-            proceeds = offer_with_later(kept);
-            matches!(proceeds, Ok(true))
-        })?;
-        if proceeds? {
-            Self::scan_replayed(stored, 1, window, listing)?;
-        }
-        Ok(())
-    }
-
-    /// Offers the replayed versions from the document sequence `start` to the window's end. Returns whether the listing
-    /// needs more.
-    fn scan_replayed(
-        stored: &LoadedDocument<'_>,
-        start: u64,
-        mut window: Window,
-        listing: &mut Listing,
-    ) -> Result<bool, Error> {
-        while start < window.end {
-            let replayed = stored.replay(window)?;
-            for (position, version) in replayed.versions.into_iter().rev() {
-                if position.1 >= start && !listing.offer(position, version) {
-                    return Ok(false);
+            if document_sequence + 1 < end {
+                gaps.push(document_sequence + 1..end);
+                if is_continued {
+                    listing.read_ahead();
                 }
             }
-            window.end = replayed.next_end;
-            window.count = LATER_REPLAY_VERSIONS;
+            end = end.min(document_sequence);
+            // The first row only says that the document didn't exist yet.
+            let position = (superseded_at, document_sequence);
+            Ok::<_, Error>(from == 0 || listing.offer(position, kept.into()))
+        };
+        let mut proceeds = Ok(true);
+        query::scan_past_versions(self.reader, self.formation, key, start, &mut |kept| {
+            proceeds = offer(kept);
+            matches!(proceeds, Ok(true))
+        })?;
+        if proceeds? && end > 1 {
+            gaps.push(1..end);
         }
-        Ok(true)
+        stored.replay(&gaps, listing).map(drop)
     }
 
     /// Returns a document without loading its current state, which a replay doesn't need.

@@ -57,10 +57,9 @@ impl Timing {
         time.saturating_add(self.order.map_or(0, |order| order.disorder_ms))
     }
 
-    /// Returns the greatest time that a version can have if it arrived before this one.
-    pub(crate) fn max_before(self, version: &Version) -> u64 {
-        let time = self.of(version.modified, version.clock_reading);
-        self.preceding_max(time).min(version.modified.saturating_add(self.ahead_ms_max()))
+    /// Returns the greatest time that a version can have if it arrived before the one with this arrival and time.
+    pub(crate) fn max_before(self, observed_at: u64, time: u64) -> u64 {
+        self.preceding_max(time).min(observed_at.saturating_add(self.ahead_ms_max()))
     }
 
     /// Returns how far a version's time can be after its arrival.

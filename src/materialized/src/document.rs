@@ -81,6 +81,14 @@ impl Document {
         self.bytes + size_of_val(&self.heads[..]) + size_of_val(&self.roots[..])
     }
 
+    /// Frees the objects that were deleted or overwritten, which only the patches of later changes need.
+    pub fn drop_detached(&mut self) {
+        for (id, _) in std::mem::take(&mut self.detached) {
+            self.drop_subtree(&id);
+        }
+        self.detached_bytes = 0;
+    }
+
     pub(crate) fn object(&self, id: &OpId) -> Option<&Object> {
         self.objects.get(id)
     }

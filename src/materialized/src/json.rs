@@ -65,6 +65,12 @@ impl Document {
         }
     }
 
+    /// Returns the content without either wrapper, like [`value_wrapper::content_text`].
+    #[must_use]
+    pub fn unwrapped_text(&self) -> String {
+        self.value_text().unwrap_or_else(|| self.content_text())
+    }
+
     /// Returns the field that holds the whole content as JSON text, like [`value_wrapper::stored_in`].
     #[must_use]
     pub fn stored_in(&self) -> Option<&'static str> {

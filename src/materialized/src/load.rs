@@ -57,8 +57,20 @@ impl Document {
         base: &[u8],
         changes: impl IntoIterator<Item = &'a [u8]>,
     ) -> Result<Self, DecodeError> {
+        Self::load_within(base, changes, MEMORY_BYTES_MAX)
+    }
+
+    /// Like [`Document::load`], and gives up on a history without a checkpoint once its state exceeds `bytes_max`.
+    ///
+    /// # Errors
+    /// As for [`Document::load`].
+    pub fn load_within<'a>(
+        base: &[u8],
+        changes: impl IntoIterator<Item = &'a [u8]>,
+        bytes_max: usize,
+    ) -> Result<Self, DecodeError> {
         if !Self::is_checkpoint(base) {
-            return History::read(base, changes)?.materialize(MEMORY_BYTES_MAX);
+            return History::read(base, changes)?.materialize(bytes_max);
         }
         // A checkpoint has no old hashes, so a dependency that isn't among the rows is taken to precede it.
         let document = Self::from_checkpoint(base)?;

@@ -115,6 +115,24 @@ async fn lists(fixture: &Fixture, node: &MeshNode) {
     let next =
         page.header("link").and_then(|link| link.split(['<', '>']).nth(1)).expect("a second page");
     assert_eq!(column(&fixture.any.read(next).await, "doc_id"), ["orders:1"]);
+    for (order, expected) in [
+        ("sort=-doc_id&q=orders:", ["orders:15", "orders:2", "orders:1"]),
+        ("collection=orders&key_count=false", ["orders:1", "orders:15", "orders:2"]),
+    ] {
+        let mut next = Some(format!("{DOCUMENTS}?{order}&limit=2"));
+        for keys in expected.chunks(2) {
+            let url = next.expect("another page");
+            let rows = fixture.any.read(&url).await;
+            assert_eq!(column(&rows, "doc_id"), keys, "{url}");
+            assert_eq!(rows[0].get("key_count"), None, "{url}");
+            let page = fixture.any.get(&url).await.expect("a page");
+            next = page
+                .header("link")
+                .and_then(|link| link.split(['<', '>']).nth(1))
+                .map(str::to_owned);
+        }
+        assert_eq!(next, None);
+    }
     let counts = fixture.json("document count field --org acme");
     assert_eq!([&counts["documents"], &counts["deleted"]], [4, 1]);
     assert_eq!(column(&counts["collections"], "documents"), [3, 1]);

@@ -178,6 +178,16 @@ pub enum Clock {
     Gateway,
 }
 
+/// Whether a document listing needs the documents' content.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct KeyCountQuery {
+    /// `false` omits `key_count`, so that no document has to be decoded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_count: Option<bool>,
+}
+
 /// Asks for the number of matches.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]

@@ -149,8 +149,8 @@ pub struct SummaryView {
     pub bytes: u64,
     /// The per-document sequence number of the document's newest event.
     pub document_sequence: u64,
-    /// The number of top-level fields in the content. Absent if the request has `q`, `filter`, `sort` or `total`, and for the
-    /// documents that exceed 16 MiB per page.
+    /// The number of top-level fields in the content. Absent if the request has `key_count=false`, `q`, `filter`, `sort` or
+    /// `total`, and for the documents that exceed 16 MiB per page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_count: Option<u64>,
 }

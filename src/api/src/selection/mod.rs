@@ -4,6 +4,7 @@
 //! rows and passes them to a [`Selection`]. Indexes would cost more rows in every write, and couldn't serve a
 //! substring search. Each row type declares what can be searched, filtered and sorted in [`rows`].
 
+pub(super) mod documents;
 mod rows;
 
 use std::collections::BTreeMap;
@@ -158,7 +159,7 @@ impl<R: Row> Selection<R> {
         let mut has_more = false;
         for row in rows.filter(|row| self.matches(row)) {
             total += 1;
-            let position = ((self.sort.read)(&row), (R::FIELDS[0].read)(&row), row.id());
+            let position = self.position(&row);
             let follows = |after: &Position| {
                 if self.is_descending { position < *after } else { position > *after }
             };
@@ -174,11 +175,17 @@ impl<R: Row> Selection<R> {
         if self.is_descending {
             page.reverse();
         }
-        let next_cursor = page.last().filter(|_| has_more).map(|(position, _)| {
-            serde_json::json!([self.sort.name, self.is_descending, position]).to_string()
-        });
+        let next_cursor = page.last().filter(|_| has_more).map(|(last, _)| self.cursor(last));
         let rows = page.into_iter().map(|(_, row)| row).collect();
         SelectedPage { rows, total, next_cursor }
+    }
+
+    fn position(&self, row: &R) -> Position {
+        ((self.sort.read)(row), (R::FIELDS[0].read)(row), row.id())
+    }
+
+    fn cursor(&self, last: &Position) -> String {
+        serde_json::json!([self.sort.name, self.is_descending, last]).to_string()
     }
 
     fn matches(&self, row: &R) -> bool {

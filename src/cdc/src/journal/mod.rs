@@ -17,6 +17,7 @@ use peat_gateway_keys::KeyError;
 use peat_gateway_state::command::{
     CoverageUpdate, CursorAdvance, DeadLetterReport, ENVELOPE_BYTES_MAX, SinkUpdate,
 };
+use peat_gateway_documents::SinkCache;
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, OrgId, SinkId};
 use peat_gateway_state::query::{self, JournaledEvent, clock_gaps, cursor_lag};
 use peat_gateway_state::record::{
@@ -159,6 +160,11 @@ pub(crate) trait Journal: Send + Sync + 'static {
 
     /// Returns a view of the current state, for reading documents.
     fn view(&self) -> Box<dyn Reader + Send>;
+
+    /// Returns the cache of the documents that sinks read after each change.
+    fn sink_cache(&self) -> Arc<SinkCache> {
+        Arc::default()
+    }
 
     /// Returns a sink's committed cursor, or the default if it has none.
     fn cursor(&self, org: &OrgId, sink: &SinkId) -> Result<Cursor, ReadError>;

@@ -2,6 +2,7 @@
 
 use peat_gateway_cluster::{Changes, Handle, ProposeError};
 use peat_gateway_crypto::sha256;
+use peat_gateway_documents::SinkCache;
 use peat_gateway_host::delivery_memory::DeliveryMemory;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_leader::LeaderWork;
@@ -58,6 +59,7 @@ pub(crate) struct ReplicatedJournal {
     work: LeaderWork,
     memory: Arc<dyn DeliveryMemory>,
     inventory: Arc<dyn Inventory>,
+    sink_cache: Arc<SinkCache>,
 }
 
 impl ReplicatedJournal {
@@ -67,7 +69,7 @@ impl ReplicatedJournal {
         memory: Arc<dyn DeliveryMemory>,
         inventory: Arc<dyn Inventory>,
     ) -> Self {
-        Self { work, memory, inventory }
+        Self { work, memory, inventory, sink_cache: Arc::default() }
     }
 
     /// Stages an event in the replicated state in parts, because a document can exceed the command size limit.
@@ -161,6 +163,10 @@ impl Journal for ReplicatedJournal {
 
     fn needs_space(&self) -> bool {
         self.work.handle.health().needs_space
+    }
+
+    fn sink_cache(&self) -> Arc<SinkCache> {
+        Arc::clone(&self.sink_cache)
     }
 
     fn view(&self) -> Box<dyn Reader + Send> {

@@ -1,15 +1,15 @@
 //! Lists and counts documents using their head records.
 //!
-//! Sorting by key reads a single page, whose documents are loaded to count their keys.
-//! Sorting by time and counting read every matching head record, which is
-//! bounded by the formation's quota. An index by time would cost two more rows per change.
+//! A page in key order reads only its own records. Counting reads every matching record, which is bounded by the
+//! formation's quota.
 
 use std::collections::BTreeMap;
 
 use peat_gateway_api_types::{CollectionCount, DocumentCount, DocumentCounts, SummaryView};
+use peat_gateway_documents::query::Source;
+use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::{Reader, query};
-use serde::de::IgnoredAny;
 
 use super::Documents;
 use crate::access::{Operation, Resource, authorize};
@@ -19,8 +19,6 @@ use crate::{Call, Error, Page, Reply, Snapshot};
 /// Maximum number of collections counted separately. Further collections count only toward the total.
 const COLLECTIONS_MAX: usize = 1000;
 
-/// Maximum size of a page that has key counts. Larger listings are read for sorting and filtering.
-const KEY_COUNT_DOCUMENTS_MAX: usize = 1000;
 /// Maximum stored bytes that are loaded per page to count keys. Documents that don't fit have no count.
 const KEY_COUNT_BYTES_MAX: u64 = 16 << 20;
 
@@ -35,58 +33,44 @@ pub struct Selection {
     pub diverged: Option<bool>,
 }
 
-/// The sort order of a listing, with the last document of the previous page.
+/// Which page of a listing to return.
 #[derive(Debug)]
-pub enum Position {
-    /// By key, ascending.
-    ByKey(Option<DocumentKey>),
-    /// By modification time, then by key, both descending.
-    NewestFirst(Option<(u64, DocumentKey)>),
+pub struct ListingPage {
+    /// Maximum number of documents.
+    pub limit: usize,
+    /// The previous page's cursor. In key order, that is its last key.
+    pub cursor: Option<String>,
+    /// Whether to set each document's `key_count`, which needs its content.
+    pub counts_keys: bool,
 }
 
 impl Documents {
-    /// Returns a page of a formation's documents, including deleted ones.
+    /// Returns a page of a formation's documents in key order, including deleted ones.
     pub async fn list(
         &self,
         call: &Call,
         formation: (&str, &str),
         selection: Selection,
-        position: Position,
-        limit: usize,
+        page: ListingPage,
     ) -> Result<Reply<Page<SummaryView>>, Error> {
         let (org, app) = formation;
+        let ListingPage { limit, cursor, counts_keys } = page;
         let (snapshot, scope) = self.read_for_listing(call, org, app).await?;
-        let list = move |reader: &dyn Reader| {
+        let index = snapshot.index();
+        let list = move || {
+            let after = cursor.map(DocumentKey::from_trusted);
             let mut found = Vec::new();
-            match position {
-                Position::ByKey(after) => {
-                    selection.scan(reader, &scope, after.as_ref(), |_, document| {
-                        found.push(document);
-                        found.len() <= limit
-                    })?
-                }
-                Position::NewestFirst(after) => {
-                    let mut newest = BTreeMap::new();
-                    selection.scan(reader, &scope, None, |key, document| {
-                        let rank = (document.last_modified, key);
-                        if after.as_ref().is_none_or(|after| rank < *after) {
-                            newest.insert(rank, document);
-                        }
-                        if newest.len() > limit + 1 {
-                            newest.pop_first();
-                        }
-                        true
-                    })?;
-                    found.extend(newest.into_values().rev());
-                }
-            }
-            let mut page = Page::cut(found, limit);
-            if limit <= KEY_COUNT_DOCUMENTS_MAX {
-                count_keys(reader, &scope, &mut page.items)?;
-            }
-            Ok(page)
+            selection.scan(snapshot.reader(), &scope, after.as_ref(), |_, document| {
+                found.push(document);
+                found.len() <= limit
+            })?;
+            Ok::<_, Error>((Page::cut(found, limit), snapshot, scope))
         };
-        snapshot.read_long(list).await
+        let (mut page, snapshot, scope) = spawn_blocking(list).await.map_err(Error::internal)??;
+        if counts_keys {
+            page.items = self.count_keys(snapshot, scope, page.items).await?;
+        }
+        Ok(Reply { value: page, index })
     }
 
     /// Counts a formation's documents, in total and per collection.
@@ -123,7 +107,7 @@ impl Documents {
         snapshot.read_long(count).await
     }
 
-    async fn read_for_listing(
+    pub(super) async fn read_for_listing(
         &self,
         call: &Call,
         org: &str,
@@ -135,36 +119,35 @@ impl Documents {
         scope.formation(&snapshot)?;
         Ok((snapshot, scope))
     }
-}
 
-/// Sets the `key_count` of a page's documents, which requires loading them.
-fn count_keys(
-    reader: &dyn Reader,
-    scope: &FormationRef,
-    page: &mut [SummaryView],
-) -> Result<(), Error> {
-    let mut budget = KEY_COUNT_BYTES_MAX;
-    for summary in page {
-        if summary.deleted {
-            summary.key_count = Some(0);
-            continue;
-        }
-        let Some(left) = budget.checked_sub(summary.bytes) else { continue };
-        budget = left;
-        let key = DocumentKey::from_trusted(&summary.doc_id);
-        let Some(stored) = query::document_state(reader, &scope.org, &scope.app, &key)? else {
-            continue;
+    /// Sets the `key_count` of a page's documents, through the cache of queries.
+    pub(super) async fn count_keys(
+        &self,
+        snapshot: Snapshot,
+        scope: FormationRef,
+        mut page: Vec<SummaryView>,
+    ) -> Result<Vec<SummaryView>, Error> {
+        let count = move |source: &mut Source<'_>, _| {
+            let mut budget = KEY_COUNT_BYTES_MAX;
+            for summary in &mut page {
+                if summary.deleted {
+                    summary.key_count = Some(0);
+                } else if let Some(left) = budget.checked_sub(summary.bytes) {
+                    budget = left;
+                    // A document that can't be decoded must not hide the others. Reading it reports the error.
+                    summary.key_count =
+                        source.key_count(&DocumentKey::from_trusted(&summary.doc_id))?;
+                }
+            }
+            Ok(page)
         };
-        // A document that can't be decoded must not hide the others. Reading it reports the error.
-        let Ok(state) = peat_gateway_cdc::content::state(&stored) else { continue };
-        let fields = serde_json::from_str::<BTreeMap<String, IgnoredAny>>(&state.unwrapped_text());
-        summary.key_count = Some(fields.map_or(0, |fields| fields.len() as u64));
+        let (_, page) = self.query_thread.begin_uncounted(snapshot, scope).step(count).await?;
+        Ok(page)
     }
-    Ok(())
 }
 
 impl Selection {
-    fn scan(
+    pub(super) fn scan(
         &self,
         reader: &dyn Reader,
         scope: &FormationRef,

@@ -11,6 +11,8 @@ pub mod listing;
 mod open_listings;
 pub mod queries;
 mod query_thread;
+mod remainders;
+pub mod sorted_listing;
 mod turns;
 mod units;
 pub mod version_fields;

@@ -13,7 +13,7 @@ use crate::{Error, Snapshot};
 /// Maximum number of views that a node keeps. Beyond it, the organization that has the most loses its oldest.
 const VIEWS_MAX: usize = 128;
 /// A view is dropped if no page is requested for this long, because it keeps old rows on the disk.
-const IDLE_TIME_MAX: Duration = Duration::from_secs(60);
+pub(super) const IDLE_TIME_MAX: Duration = Duration::from_secs(60);
 /// A view is dropped at this age even while it is in use, or a client that polls one cursor would never see a change.
 const AGE_MAX: Duration = Duration::from_secs(1800);
 

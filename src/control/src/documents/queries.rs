@@ -13,6 +13,7 @@ use peat_gateway_state::record::AuditAction;
 use super::Documents;
 use super::open_listings::ViewId;
 use super::query_thread::Session;
+use super::remainders::items_ahead;
 use crate::access::{Authenticator, Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
 use crate::store::Store;
@@ -88,7 +89,7 @@ impl Documents {
             .and_then(|cursor| cursor.split_once(' '))
             .and_then(|(view, rest)| Some((view.parse::<u64>().ok()?, rest)));
         let cursor = named.map(|(_, rest)| rest).or(cursor);
-        let scan = Scan::new(
+        let mut scan = Scan::new(
             self.parse(call, org, app, parameters, as_of).await?,
             extent,
             page.limit,
@@ -108,15 +109,30 @@ impl Documents {
         let index = newer.as_ref().unwrap_or(&snapshot).index();
         let mut session = self.query_thread.begin(snapshot, scope)?;
         newer.map(|newer| session.omit_erased(&newer)).transpose()?;
-        let (session, mut scan) = finish(session, scan).await?;
-        let describe = move |source: &mut Source<'_>, _| {
-            Ok(scan.page(source, Instant::now() + DESCRIBE_TIME_MAX)?)
+        let QueryPage { limit, with_total, .. } = page;
+        let page_id =
+            |cursor: &str| format!("{id:?} {parameters:?} {as_of:?} {with_total} {cursor}");
+        let remainders = &self.query_thread.remainders;
+        let (session, mut scan) = match cursor.and_then(|cursor| remainders.take(&page_id(cursor)))
+        {
+            Some(remainder) => (session, remainder),
+            None => {
+                scan.read_ahead(items_ahead(limit, cursor.is_some()));
+                finish(session, scan).await?
+            }
         };
-        let (session, mut result) = session.step(describe).await?;
+        let describe = move |source: &mut Source<'_>, _| {
+            Ok((scan.page(source, limit, Instant::now() + DESCRIBE_TIME_MAX)?, scan))
+        };
+        let (session, (mut result, scan)) = session.step(describe).await?;
         if has_changed {
             result.add_warning(QueryWarning::new(VIEW_CHANGED, None));
         }
         if let Some(cursor) = &mut result.next_cursor {
+            if !scan.is_exhausted() {
+                let bytes = scan.memory_bytes();
+                remainders.keep(page_id(cursor), scan, bytes);
+            }
             *cursor = format!("{} {cursor}", id.sequence);
             listings.keep(id, session.into_snapshot(), opened_at);
         }
@@ -192,7 +208,8 @@ impl Documents {
         Ok((self.query_thread.begin(snapshot, scope)?, index))
     }
 
-    async fn read(
+    /// Records a read for the audit log, and takes a view.
+    pub(super) async fn read(
         &self,
         call: &Call,
         org: &str,

@@ -10,6 +10,7 @@ use peat_gateway_state::query::erased_after;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::open_listings::Listings;
+use super::remainders::Remainders;
 use super::turns::{NodeQueue, Queue};
 use crate::formation_ref::FormationRef;
 use crate::requests::limits::Slots;
@@ -28,6 +29,7 @@ pub(super) struct QueryThread {
     /// The organizations that have a query in progress.
     organizations: Arc<Mutex<BTreeMap<OrgId, Weak<Organization>>>>,
     pub(super) listings: Listings,
+    pub(super) remainders: Remainders,
 }
 
 /// What one organization's queries share.
@@ -42,7 +44,7 @@ pub(super) struct Session {
     scope: FormationRef,
     erased: BTreeSet<DocumentKey>,
     organization: Arc<Organization>,
-    _slots: [OwnedSemaphorePermit; 2],
+    slots: Option<[OwnedSemaphorePermit; 2]>,
 }
 
 impl QueryThread {
@@ -54,10 +56,18 @@ impl QueryThread {
             slots: Arc::new(slots),
             organizations: Arc::default(),
             listings: Listings::default(),
+            remainders: Remainders::default(),
         }
     }
 
     pub(super) fn begin(&self, snapshot: Snapshot, scope: FormationRef) -> Result<Session, Error> {
+        let mut session = self.begin_uncounted(snapshot, scope);
+        session.slots = Some([session.organization.slots.take()?, self.slots.take()?]);
+        Ok(session)
+    }
+
+    /// Like [`QueryThread::begin`], for one bounded step of a request that the limits on queries must not reject.
+    pub(super) fn begin_uncounted(&self, snapshot: Snapshot, scope: FormationRef) -> Session {
         let mut all = self.organizations.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, one| one.strong_count() > 0);
         let own = all.get(&scope.org).and_then(Weak::upgrade).unwrap_or_else(|| {
@@ -67,13 +77,13 @@ impl QueryThread {
             Arc::new(Organization { slots, queue: self.queue.join() })
         });
         all.insert(scope.org.clone(), Arc::downgrade(&own));
-        let slots = [own.slots.take()?, self.slots.take()?];
-        Ok(Session { snapshot, scope, erased: BTreeSet::new(), organization: own, _slots: slots })
+        Session { snapshot, scope, erased: BTreeSet::new(), organization: own, slots: None }
     }
 
     /// Frees the cached content of the formations that nobody queries any more, unless a query is running.
     pub(super) fn drop_idle(&self) {
         self.listings.drop_idle();
+        self.remainders.drop_idle();
         if let Ok(mut cache) = self.queue.cache.try_lock() {
             cache.drop_idle();
         }

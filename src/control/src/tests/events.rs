@@ -5,7 +5,7 @@ use automerge::{AutoCommit, ROOT};
 use peat_gateway_state::command::{
     AppendChanges, DocumentBatch, EventBody, NewEvent, RejectionRecord, RowForm, SequencedEvent,
 };
-use peat_gateway_state::ids::{DocumentKey, SinkId};
+use peat_gateway_state::ids::{DocumentKey, PublicKey, SinkId};
 use peat_gateway_state::record::{EnrollmentPolicy, EventKind};
 use peat_gateway_state::{Actor, Outcome};
 use serde_json::json;
@@ -48,7 +48,7 @@ pub(super) fn change_at(cluster: &Memory, key: &str, document: &mut AutoCommit, 
         app_id: app_id("alpha").unwrap(),
         document: DocumentKey::parse(key).unwrap(),
         events,
-        sender: None,
+        sender: Some(PublicKey([1; 32])),
     };
     let outcome = cluster.lead(Command::AppendChanges(AppendChanges {
         fence: cluster.fence(),
@@ -75,7 +75,12 @@ async fn documents_are_built_from_their_changes_on_read() {
     }
     let listed = service
         .documents
-        .list(&call(), ("acme", "alpha"), Selection::default(), Position::ByKey(None), 10)
+        .list(
+            &call(),
+            ("acme", "alpha"),
+            Selection::default(),
+            ListingPage { limit: 10, cursor: None, counts_keys: true },
+        )
         .await
         .unwrap()
         .value;

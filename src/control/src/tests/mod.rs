@@ -6,6 +6,7 @@ mod events;
 mod fips_keys;
 mod formations;
 mod keys;
+mod paging;
 mod presence;
 mod quotas;
 mod sinks;
@@ -24,7 +25,7 @@ use serde_json::{Value, json};
 
 use super::audit::search::Search;
 use super::documents::ReadOptions;
-use super::documents::listing::{Position, Selection};
+use super::documents::listing::{ListingPage, Selection};
 use super::memory::Memory;
 use super::store::Store;
 use super::*;
@@ -125,7 +126,12 @@ async fn every_operation_denies_anonymous_callers() {
         code_of(
             service
                 .documents
-                .list(&anonymous, ("acme", "alpha"), Selection::default(), Position::ByKey(None), 1)
+                .list(
+                    &anonymous,
+                    ("acme", "alpha"),
+                    Selection::default(),
+                    ListingPage { limit: 1, cursor: None, counts_keys: true },
+                )
                 .await,
         ),
         code_of(

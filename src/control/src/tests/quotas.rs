@@ -1,48 +1,15 @@
-use std::cell::Cell;
-
-use peat_gateway_state::{ReadError, Reader, Space};
+use std::sync::atomic::Ordering;
 
 use super::super::organizations::usage::near_quotas;
 use super::*;
 
-/// Counts the rows that are looked up or visited.
-struct Counting<'a> {
-    inner: &'a dyn Reader,
-    rows: Cell<usize>,
-}
-
-impl Reader for Counting<'_> {
-    fn look(
-        &self,
-        space: Space,
-        key: &[u8],
-        see: &mut dyn FnMut(&[u8]),
-    ) -> Result<bool, ReadError> {
-        self.rows.update(|rows| rows + 1);
-        self.inner.look(space, key, see)
-    }
-
-    fn scan(
-        &self,
-        space: Space,
-        start: &[u8],
-        end: &[u8],
-        reverse: bool,
-        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-    ) -> Result<(), ReadError> {
-        self.inner.scan(space, start, end, reverse, &mut |key, value| {
-            self.rows.update(|rows| rows + 1);
-            visit(key, value)
-        })
-    }
-}
-
 /// Returns the warnings, and the number of rows that were read for them.
-async fn check(cluster: &Memory) -> (Vec<String>, usize) {
+async fn check(cluster: &Memory) -> (Vec<String>, u64) {
     let snapshot = cluster.read(Consistency::default(), READ_TIMEOUT).await.unwrap();
-    let reader = Counting { inner: snapshot.reader(), rows: Cell::new(0) };
-    let near = near_quotas(&reader).unwrap();
-    (near.iter().map(|one| format!("{} {}", one.org, one.quota)).collect(), reader.rows.get())
+    cluster.rows_read.store(0, Ordering::Relaxed);
+    let near = near_quotas(snapshot.reader()).unwrap();
+    let rows = cluster.rows_read.load(Ordering::Relaxed);
+    (near.iter().map(|one| format!("{} {}", one.org, one.quota)).collect(), rows)
 }
 
 #[tokio::test]

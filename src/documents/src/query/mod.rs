@@ -8,7 +8,6 @@
 //! There is no index, so a write costs nothing extra. A [`Scan`] advances in short steps, which lets the caller share
 //! one thread between all queries. A replay may outlast a step, so it offers to yield the thread after each change.
 
-mod cache;
 pub(crate) mod compare;
 pub(crate) mod device_table;
 pub(crate) mod export;
@@ -17,7 +16,6 @@ mod filter;
 mod lints;
 mod order;
 mod position;
-mod read_ahead;
 mod scan;
 mod selector;
 mod source;
@@ -32,7 +30,6 @@ use peat_gateway_api_types::query::{AsOfQuery, ContentQuery};
 use peat_gateway_scim::syntax::Expression;
 use peat_gateway_state::ids::DocumentKey;
 
-pub use cache::ContentCache;
 pub use export::{Export, Format};
 pub use fields::Fields;
 use order::SortField;
@@ -42,7 +39,8 @@ pub use scan::{Extent, Scan};
 pub use selector::{InvalidSelector, Selector, Subject};
 pub use source::Source;
 
-pub use crate::listing::{VersionCursor, VersionRange};
+pub use crate::cache::ContentCache;
+pub use crate::listing::{VersionCursor, VersionRange, Versions};
 pub use crate::observed::Version;
 pub use device_table::devices_csv;
 pub use export::versions_file;

@@ -18,7 +18,7 @@ use super::{InvalidQuery, Query, Source, Version, invalid, position};
 
 /// The number of head records that are read at a time.
 const HEADS_PER_READ: usize = 256;
-/// Size of the matches' keys and sort values at which the limit is lowered. A page never reaches it.
+/// Size of the matches' keys and sort values at which the limit is lowered. A single page never reaches it.
 const FOUND_BYTES_MAX: usize = 16 << 20;
 /// Size of the content at which a page, or a part of an export, is cut short.
 const PAGE_BYTES: usize = 4 << 20;
@@ -48,6 +48,8 @@ pub struct Scan {
     /// The first `limit + 1` matches that follow `after`.
     pub(super) found: BTreeSet<Rank>,
     found_bytes: usize,
+    /// Whether a match follows those in `found`.
+    has_dropped_match: bool,
     /// The last match that was returned.
     returned: Option<Rank>,
     total: u64,
@@ -111,6 +113,7 @@ impl Scan {
             is_done: false,
             found: BTreeSet::new(),
             found_bytes: 0,
+            has_dropped_match: false,
             returned: None,
             total: 0,
             unknown: 0,
@@ -123,6 +126,24 @@ impl Scan {
     /// Whether a page can be returned before the scan is done. The next page then continues the scan.
     pub fn may_pause(&self) -> bool {
         self.extent == Extent::Page
+    }
+
+    /// Makes a scan that has to examine everything keep this many matches, so that it can return later pages too.
+    pub fn read_ahead(&mut self, matches: usize) {
+        if !self.may_pause() {
+            self.limit = self.limit.max(matches);
+        }
+    }
+
+    /// Whether the next page, if there is one, needs another scan.
+    pub fn is_exhausted(&self) -> bool {
+        self.may_pause() || self.found.is_empty()
+    }
+
+    /// Returns the approximate memory of the matches, in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        // A tree's nodes are about half full.
+        self.found_bytes + 2 * self.found.len() * size_of::<Rank>()
     }
 
     /// Returns the warnings of a scan that is done.
@@ -240,6 +261,7 @@ impl Scan {
             self.limit = self.limit.min(self.found.len() - 1);
         }
         if self.found.len() > self.limit + 1 {
+            self.has_dropped_match = true;
             self.found_bytes -=
                 self.found.pop_last().map_or(0, |(value, key)| order::bytes(&value, &key));
         }
@@ -264,6 +286,7 @@ impl Scan {
             && (rows.is_empty() || Instant::now() < deadline)
             && let Some(rank) = self.found.pop_first()
         {
+            self.found_bytes -= order::bytes(&rank.0, &rank.1);
             let key = DocumentKey::from_trusted(&rank.1);
             if source.erased.contains(&key) {
                 continue;
@@ -280,18 +303,19 @@ impl Scan {
         Ok(rows)
     }
 
-    /// Returns the page, which is cut short at the deadline. Its `next_cursor` is for [`Scan::new`].
+    /// Returns the next `limit` matches, which are cut short at the deadline. Its `next_cursor` is for [`Scan::new`].
     ///
     /// # Errors
     /// The state can't be read.
     pub fn page(
         &mut self,
         source: &mut Source<'_>,
+        limit: usize,
         deadline: Instant,
     ) -> Result<QueryResult, ReadError> {
         let mut result = QueryResult::default();
-        result.documents = self.take(source, self.limit, deadline)?;
-        let last = match (self.found.is_empty(), self.is_done) {
+        result.documents = self.take(source, limit, deadline)?;
+        let last = match (self.found.is_empty() && !self.has_dropped_match, self.is_done) {
             (true, true) => None,
             (true, false) => self.examined.as_ref().map(|key| (SortValue::Absent, key.to_string())),
             (false, _) => self.returned.clone(),

@@ -8,24 +8,25 @@ use peat_gateway_api_types::query::AsOfQuery;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::record::{CollectionPolicies, Document};
 use peat_gateway_state::{ReadError, Reader, keys, query};
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::cache::ContentCache;
 use super::filter::Candidate;
-use super::read_ahead::ReadAhead;
 use super::turn::{Turn, YieldPoint, replay_pace};
 use super::{Fields, position};
 use crate::Error;
-use crate::listing::{VersionCursor, VersionRange};
+use crate::cache::ContentCache;
+use crate::current::StoredDocument;
+use crate::listing::{VersionRange, Versions};
 use crate::observed::Version;
 use crate::past::{Past, Then};
+use crate::read_ahead::ReadAhead;
 use crate::timing::{self, Timing};
 
 /// One formation in one view of the state.
 pub struct Source<'s> {
     pub(super) reader: &'s dyn Reader,
-    /// Reads the content of documents without a checkpoint, which have few rows.
     ahead: ReadAhead<'s>,
     pub(super) formation: (&'s OrgId, &'s AppId),
     turn: RefCell<&'s mut dyn Turn>,
@@ -111,26 +112,37 @@ impl<'s> Source<'s> {
             cache.forget(key);
             return Ok(Some(version));
         }
-        let reader = if head.checkpoint.is_none() { &self.ahead } else { self.reader };
-        version.json = cache.json(reader, org, app, key, head)?;
-        Ok(version.json.is_some().then_some(version))
+        let reader = self.ahead.for_document(head);
+        match cache.content(StoredDocument { reader, org, app, key, head }) {
+            Ok(content) => version.json = Some(content.json),
+            Err(Error::Read(error)) => return Err(error),
+            Err(_) => return Ok(None),
+        }
+        Ok(Some(version))
     }
 
-    /// Returns a page of a document's versions, latest first, and the cursor of the next.
+    /// Returns the number of a document's top-level fields; `None` if it is gone or can't be decoded.
+    pub fn key_count(&mut self, key: &DocumentKey) -> Result<Option<u64>, ReadError> {
+        self.turn.get_mut().yield_if_due(YieldPoint::BetweenRows);
+        let (org, app) = self.formation;
+        let Some(head) = query::document(&self.ahead, org, app, key)? else { return Ok(None) };
+        let Some(version) = self.version(key, &head)? else { return Ok(None) };
+        let json = version.json.as_deref().unwrap_or_default();
+        let fields = serde_json::from_str::<BTreeMap<String, IgnoredAny>>(json);
+        Ok(Some(fields.map_or(0, |fields| fields.len() as u64)))
+    }
+
+    /// Returns a page of a document's versions, and those that were read ahead.
     pub fn versions(
         &mut self,
         key: &DocumentKey,
         head: &Document,
         range: VersionRange,
-    ) -> Result<(Vec<Version>, Option<VersionCursor>), ReadError> {
+    ) -> Result<Versions, ReadError> {
         let timing = Timing::new(range.clock, &self.policies, key, head);
-        let (mut versions, cursor) =
-            self.past.list(key, head, range, timing, &replay_pace(&self.turn))?;
-        let is_current = |one: &Version| one.document_sequence == head.document_sequence;
-        if let Some(at) = versions.iter().position(is_current) {
-            versions.splice(at..=at, self.version(key, head)?);
-        }
-        Ok((versions, cursor))
+        let mut versions = self.past.list(key, head, range, timing, &replay_pace(&self.turn))?;
+        versions.replace(head.document_sequence, || self.version(key, head))?;
+        Ok(versions)
     }
 
     /// Describes a version as the API returns it.

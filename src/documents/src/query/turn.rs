@@ -2,8 +2,8 @@
 
 use std::cell::RefCell;
 
-use super::cache::ContentCache;
 use crate::Error;
+use crate::cache::ContentCache;
 
 /// A query's exclusive use of the cache, and of the CPU time that all queries share.
 pub trait Turn {

@@ -16,7 +16,7 @@ const SECOND: u64 = 1000;
 
 /// How a change has arrived. Its step is its document sequence.
 #[derive(Clone)]
-struct Report {
+pub(super) struct Report {
     step: u64,
     arrived_at: u64,
     time: DeviceTime,
@@ -34,7 +34,7 @@ impl Report {
 }
 
 /// Returns a write every 10 s, of which runs arrive together. One in `fault_odds` has a wrong time.
-fn reports(random: &mut impl FnMut(usize) -> usize, fault_odds: usize) -> Vec<Report> {
+pub(super) fn reports(random: &mut impl FnMut(usize) -> usize, fault_odds: usize) -> Vec<Report> {
     let mut arrived_at = 0;
     let report = |step: u64| {
         let written_at = START + step * 10 * SECOND;
@@ -58,13 +58,23 @@ fn reports(random: &mut impl FnMut(usize) -> usize, fault_odds: usize) -> Vec<Re
 /// Stores a history as `apply` would, with the steps that a policy keeps.
 fn stored(reports: &[Report], layout: Layout, is_kept: impl Fn(u64) -> bool) -> MemoryRows {
     let changes = history(|device, at| device.put(ROOT, "step", at as u64 + 1).unwrap());
+    stored_history(&changes, reports, layout, is_kept)
+}
+
+/// Like [`stored`], for changes that each set `step`.
+pub(super) fn stored_history(
+    changes: &[Change],
+    reports: &[Report],
+    layout: Layout,
+    is_kept: impl Fn(u64) -> bool,
+) -> MemoryRows {
     let ((org, app), key) = names();
-    let mut rows = store(&changes, layout);
+    let mut rows = store(changes, layout);
     let row = keys::document(&org, &app, &key);
     let mut head: Document = codec::decode_exact(&rows[&(Space::Document, row.clone())]).unwrap();
     let mut order = TimeOrder { latest: 0, disorder_ms: 0 };
     let mut past = PastVersion::default();
-    for (report, change) in reports.iter().zip(&changes) {
+    for (report, change) in reports.iter().zip(changes) {
         let clock_reading = Some(report.time.reading);
         let arrival = Arrival { at: report.arrived_at, sender: PublicKey([1; 32]), clock_reading };
         let value = [&report.step.to_be_bytes()[..], &codec::encode(&arrival)].concat();
@@ -94,13 +104,21 @@ fn stored(reports: &[Report], layout: Layout, is_kept: impl Fn(u64) -> bool) -> 
     rows
 }
 
-fn step_of(version: &Version) -> u64 {
+pub(super) fn step_of(version: &Version) -> u64 {
     let content: Value = serde_json::from_str(version.json.as_deref().unwrap_or("{}")).unwrap();
     content["step"].as_u64().unwrap_or(0)
 }
 
 fn range(from: u64, until: u64, limit: usize) -> VersionRange {
-    VersionRange { from, until, clock: Clock::Device, cursor: None, limit, bytes_max: usize::MAX }
+    VersionRange {
+        from,
+        until,
+        clock: Clock::Device,
+        cursor: None,
+        limit,
+        bytes_max: usize::MAX,
+        ahead: 0,
+    }
 }
 
 /// Lists the steps of all pages.
@@ -109,7 +127,11 @@ fn track(source: &mut Source<'_>, mut range: VersionRange) -> Vec<u64> {
     let head = source.head(&key).unwrap().unwrap();
     let mut steps = Vec::new();
     loop {
-        let (versions, cursor) = source.versions(&key, &head, range).unwrap();
+        let (versions, cursor) = source
+            .versions(&key, &head, range)
+            .unwrap()
+            .next_page(range.limit, range.bytes_max)
+            .unwrap();
         assert!(versions.len() <= range.limit);
         steps.extend(versions.iter().map(step_of));
         range.cursor = serde_json::from_value(json!(cursor)).unwrap();
@@ -127,7 +149,7 @@ fn step_at(source: &mut Source<'_>, at: u64, clock: Clock) -> Option<u64> {
 }
 
 /// Returns the steps of a period, latest first, by sorting all of them.
-fn expected(reports: &[Report], from: u64, until: u64) -> Vec<u64> {
+pub(super) fn expected(reports: &[Report], from: u64, until: u64) -> Vec<u64> {
     let mut ranks = Vec::from_iter(reports.iter().map(|one| (one.time(), one.step)));
     ranks.retain(|(time, _)| *time <= until);
     ranks.sort_unstable();

@@ -1,8 +1,11 @@
 //! A long history has the same responses however it is stored, and they match Automerge's.
 
+mod cache;
 mod device_time;
 mod past;
+mod replay;
 
+use std::cell::Cell;
 use std::num::NonZeroU64;
 
 use automerge::legacy::{Key, ObjectId, Op, OpId, OpType};
@@ -13,7 +16,7 @@ use automerge::{
 use peat_gateway_materialized as materialized;
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{ChangeRow, DocumentCheckpoint, Floor};
-use peat_gateway_state::{MemoryRows, Space, codec, keys};
+use peat_gateway_state::{MemoryRows, ReadError, Space, codec, keys};
 use serde_json::{Value, json};
 
 use super::*;
@@ -34,6 +37,45 @@ enum Base {
     Saved(usize),
     Chunks(usize),
     Trimmed(usize),
+}
+
+/// Counts the rows of one space that are read.
+struct CountedRows<'r> {
+    rows: &'r MemoryRows,
+    space: Space,
+    count: Cell<usize>,
+}
+
+impl<'r> CountedRows<'r> {
+    fn new(rows: &'r MemoryRows, space: Space) -> Self {
+        Self { rows, space, count: Cell::new(0) }
+    }
+}
+
+impl Reader for CountedRows<'_> {
+    fn look(
+        &self,
+        space: Space,
+        key: &[u8],
+        see: &mut dyn FnMut(&[u8]),
+    ) -> Result<bool, ReadError> {
+        self.count.update(|count| count + usize::from(space == self.space));
+        self.rows.look(space, key, see)
+    }
+
+    fn scan(
+        &self,
+        space: Space,
+        start: &[u8],
+        end: &[u8],
+        reverse: bool,
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), ReadError> {
+        self.rows.scan(space, start, end, reverse, &mut |key, value| {
+            self.count.update(|count| count + usize::from(space == self.space));
+            visit(key, value)
+        })
+    }
 }
 
 fn names() -> ((OrgId, AppId), DocumentKey) {
@@ -69,6 +111,7 @@ fn store(changes: &[Change], layout: Layout) -> MemoryRows {
     let row = keys::document(&org, &app, &key);
     let part = keys::document_base(&org, &app, &key, 0);
     record.base_sequence = in_base as u64;
+    record.base_parts = 1;
     rows.insert((Space::DocumentBase, part.clone()), base);
     if let Some(count) = layout.checkpoint {
         let through = count as u64;
@@ -99,7 +142,7 @@ fn view(loaded: &LoadedDocument<'_>, heads: &[ChangeHash]) -> Result<Value, Erro
 }
 
 fn page(loaded: &LoadedDocument<'_>, before: Option<usize>, limit: usize) -> Value {
-    let page = loaded.page(before, limit).expect("the page is read");
+    let page = loaded.page(before, limit, 0).expect("the page is read");
     json!({"items": page.items, "more": page.more})
 }
 
@@ -294,5 +337,5 @@ fn fields_of_a_very_long_history_are_traced_only_through_its_last_changes() {
     assert_eq!((&fields[1]["change"], &fields[2]["change"]["hash"]), (&json!(null), &hash(500)));
     assert_eq!(page(&loaded, None, 100)["items"][99]["hash"], hash(100));
     assert_eq!(view(&loaded, &[changes[COUNT - 50].hash()]).unwrap()["content"]["n"], COUNT - 50);
-    assert!(loaded.page(None, 101).is_err());
+    assert!(loaded.page(None, 101, 0).is_err());
 }

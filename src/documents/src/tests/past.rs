@@ -50,7 +50,11 @@ fn steps(rows: &MemoryRows, until: u64, limit: usize) -> Vec<u64> {
     let mut range = range(until, limit);
     let mut all = Vec::new();
     loop {
-        let (versions, cursor) = source.versions(&key, &head, range).unwrap();
+        let (versions, cursor) = source
+            .versions(&key, &head, range)
+            .unwrap()
+            .next_page(range.limit, range.bytes_max)
+            .unwrap();
         for version in versions.iter().filter(|one| one.document_sequence < CHANGES as u64) {
             let content: Value = serde_json::from_str(version.json.as_ref().unwrap()).unwrap();
             all.extend(content["step"].as_u64());
@@ -64,7 +68,7 @@ fn steps(rows: &MemoryRows, until: u64, limit: usize) -> Vec<u64> {
 
 fn range(until: u64, limit: usize) -> VersionRange {
     let clock = Clock::Device;
-    VersionRange { from: 0, until, clock, cursor: None, limit, bytes_max: usize::MAX }
+    VersionRange { from: 0, until, clock, cursor: None, limit, bytes_max: usize::MAX, ahead: 0 }
 }
 
 #[test]
@@ -134,7 +138,9 @@ fn a_replay_offers_to_yield_at_every_change_of_each_pass_and_can_be_canceled() {
             let head = source.head(&key).unwrap().unwrap();
             let at = head.last_modified - 1;
             let found = if is_listing {
-                source.versions(&key, &head, range(at, 1)).unwrap().0.pop()
+                let page =
+                    source.versions(&key, &head, range(at, 1)).unwrap().next_page(1, usize::MAX);
+                page.ok().and_then(|(mut versions, _)| versions.pop())
             } else {
                 source.version_as_of(&key, &head, AsOfQuery::new(Some(at), None)).unwrap()
             };

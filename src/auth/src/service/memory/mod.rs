@@ -4,8 +4,8 @@
 
 mod backup;
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::service::cluster::ProbeError;
@@ -25,8 +25,8 @@ use peat_gateway_state::ids::{Epoch, NodeId};
 use peat_gateway_state::query::recovery_records;
 use peat_gateway_state::record::{ClusterSettings, RecoveryFact, RecoveryRecord};
 use peat_gateway_state::{
-    Actor, Command, EntryPosition, Envelope, MemoryRows, Outcome, Rejection, RejectionKind, Space,
-    VERSION, apply, codec,
+    Actor, Command, EntryPosition, Envelope, MemoryRows, Outcome, ReadError, Reader, Rejection,
+    RejectionKind, Space, VERSION, apply, codec,
 };
 use tokio::sync::watch;
 
@@ -70,6 +70,40 @@ pub struct Memory {
     pub has_no_space: AtomicBool,
     /// The number of reads for which a real node would have contacted the leader.
     pub linearizable_reads: AtomicU64,
+    /// The number of rows that reads have looked up or visited.
+    pub rows_read: Arc<AtomicU64>,
+}
+
+/// A view that counts the rows that are read.
+struct CountedRows {
+    rows: MemoryRows,
+    count: Arc<AtomicU64>,
+}
+
+impl Reader for CountedRows {
+    fn look(
+        &self,
+        space: Space,
+        key: &[u8],
+        see: &mut dyn FnMut(&[u8]),
+    ) -> Result<bool, ReadError> {
+        self.count.fetch_add(1, Ordering::Relaxed);
+        self.rows.look(space, key, see)
+    }
+
+    fn scan(
+        &self,
+        space: Space,
+        start: &[u8],
+        end: &[u8],
+        reverse: bool,
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), ReadError> {
+        self.rows.scan(space, start, end, reverse, &mut |key, value| {
+            self.count.fetch_add(1, Ordering::Relaxed);
+            visit(key, value)
+        })
+    }
 }
 
 impl Memory {
@@ -103,6 +137,7 @@ impl Memory {
             has_no_leader: AtomicBool::new(false),
             has_no_space: AtomicBool::new(false),
             linearizable_reads: AtomicU64::new(0),
+            rows_read: Arc::default(),
         }
     }
 
@@ -202,7 +237,8 @@ impl Cluster for Memory {
                 let demanded = consistency.min_index;
                 return Err(ReadIndexError::Behind { applied, demanded });
             }
-            Ok(Snapshot::new(Box::new(state.rows.clone()), state.index))
+            let view = CountedRows { rows: state.rows.clone(), count: Arc::clone(&self.rows_read) };
+            Ok(Snapshot::new(Box::new(view), state.index))
         }
         .boxed()
     }

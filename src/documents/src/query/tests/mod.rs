@@ -102,7 +102,7 @@ impl Formation {
                 break;
             }
         }
-        scan.page(&mut source, Instant::now() + Duration::from_secs(60)).expect("valid rows")
+        scan.page(&mut source, limit, Instant::now() + Duration::from_secs(60)).expect("valid rows")
     }
 
     /// Returns the numbers in the keys of all matches.

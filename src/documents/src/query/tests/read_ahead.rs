@@ -5,7 +5,7 @@ use std::cell::Cell;
 use peat_gateway_state::{ReadError, Reader};
 
 use super::*;
-use crate::query::read_ahead::ReadAhead;
+use crate::read_ahead::ReadAhead;
 
 /// Counts the reads of a view.
 struct Counted<'r>(&'r MemoryRows, Cell<usize>);

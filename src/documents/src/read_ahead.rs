@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use peat_gateway_state::record::Document;
 use peat_gateway_state::{ReadError, Reader, Space};
 
 /// The spaces that hold the content of a small document.
@@ -17,7 +18,7 @@ const WINDOW_BYTES_MAX: usize = 256 << 10;
 type Row = (Vec<u8>, Vec<u8>);
 
 /// A reader that expects ascending keys. It returns the same as the view that it wraps, in any order of reads.
-pub(super) struct ReadAhead<'r> {
+pub struct ReadAhead<'r> {
     view: &'r dyn Reader,
     /// The key at which all scans end.
     end: Vec<u8>,
@@ -35,8 +36,14 @@ struct Window {
 }
 
 impl<'r> ReadAhead<'r> {
-    pub(super) fn new(view: &'r dyn Reader, end: Vec<u8>) -> Self {
+    /// Wraps a view, and reads no further ahead than the key `end`.
+    pub fn new(view: &'r dyn Reader, end: Vec<u8>) -> Self {
         Self { view, end, windows: Default::default() }
+    }
+
+    /// Returns the reader for a document's content. One with a checkpoint has too many rows to read ahead.
+    pub fn for_document(&self, head: &Document) -> &dyn Reader {
+        if head.checkpoint.is_none() { self } else { self.view }
     }
 
     /// Visits the rows of a range, and returns `false` instead if they don't fit into a window.
