@@ -26,6 +26,7 @@ mod liveness;
 mod message;
 mod meter;
 mod outstanding;
+mod over_quota;
 mod positions;
 mod rhythm;
 mod schedule;

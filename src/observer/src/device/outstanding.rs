@@ -25,6 +25,10 @@ const SAMPLE_DOCUMENTS_MAX: usize = 20;
 const SAMPLE_KEY_BYTES_MAX: usize = 256;
 /// How long a live write may take before it counts. Otherwise a busy formation would never be complete.
 const LIVE_WRITE_GRACE: Duration = Duration::from_secs(1);
+/// How long documents over the quota wait before they are fetched again, if there is room for all of a device's.
+const OVER_QUOTA_DELAY: Duration = Duration::from_secs(2);
+/// The same if there is room for only some, so that most of the list is wasted.
+const OVER_QUOTA_DELAY_IF_SCARCE: Duration = Duration::from_secs(300);
 
 /// Why a document isn't stored yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +41,8 @@ pub(crate) enum Pending {
     Uncommitted(u64),
     /// The message was dropped. The document is fetched again at this time, or else after the next reconnect.
     Dropped(Option<Instant>),
+    /// The formation has no room for it. It is fetched again when it `is_due`, or after the next reconnect.
+    OverQuota { is_due: bool },
 }
 
 /// How the device announced a document.
@@ -55,6 +61,12 @@ struct Entry {
     updated_at: Instant,
     /// Whether a check has taken over. It either fetches the document, or finds that the device doesn't have it.
     is_refetched: bool,
+}
+
+impl Entry {
+    fn is_over_quota(&self) -> bool {
+        matches!(self.pending, Pending::OverQuota { .. })
+    }
 }
 
 /// One device's outstanding documents.
@@ -112,10 +124,34 @@ impl Outstanding {
 
     /// Records that what the device sent of a document was dropped after all.
     pub(super) fn mark_dropped(&mut self, document: &DocumentKey, retry_at: Instant) {
+        // A document's later events are dropped because its first ones had no room, and would be again.
+        if !self.is_over_quota(document) {
+            self.mark(document, Pending::Dropped(Some(retry_at)));
+        }
+    }
+
+    /// Replaces the reason why a document isn't stored, if it has an entry.
+    pub(super) fn mark(&mut self, document: &DocumentKey, pending: Pending) {
         if let Some(entry) = self.entries.get_mut(document) {
-            entry.pending = Pending::Dropped(Some(retry_at));
+            entry.pending = pending;
             entry.is_refetched = false;
         }
+    }
+
+    pub(super) fn is_over_quota(&self, document: &DocumentKey) -> bool {
+        self.entries.get(document).is_some_and(Entry::is_over_quota)
+    }
+
+    /// Makes the documents over the quota due, if `room` makes that worthwhile. Returns whether there are any.
+    pub(super) fn retry_over_quota(&mut self, room: u64, now: Instant) -> bool {
+        let waiting = self.entries.values().filter(|entry| entry.is_over_quota()).count() as u64;
+        let delay = if waiting <= room { OVER_QUOTA_DELAY } else { OVER_QUOTA_DELAY_IF_SCARCE };
+        for entry in self.entries.values_mut() {
+            if entry.is_over_quota() && now >= entry.updated_at + delay {
+                entry.pending = Pending::OverQuota { is_due: true };
+            }
+        }
+        waiting > 0
     }
 
     /// Marks the documents that were requested at least `age` ago as dropped.
@@ -181,10 +217,12 @@ impl Outstanding {
             entry.is_refetched = match entry.pending {
                 Pending::Uncommitted(_) => false,
                 Pending::Dropped(Some(retry_at)) => now >= retry_at,
+                Pending::OverQuota { is_due: true } => true,
                 _ => is_closed(entry.source.link),
             };
             if entry.is_refetched {
-                refetch(document, matches!(entry.pending, Pending::Dropped(_)));
+                let was_dropped = matches!(entry.pending, Pending::Dropped(_));
+                refetch(document, was_dropped || entry.is_over_quota());
             }
         }
     }

@@ -314,6 +314,7 @@ impl<J: Journal> ObservationTask<J> {
             Notice::Failed(document, reason) => {
                 self.observation.failed(&document, &reason, Moment::now());
             }
+            Notice::OverQuota(document) => self.observation.over_quota(&document, Moment::now()),
             Notice::Diverged(document) => self.observation.diverged(&document, Moment::now()),
             Notice::Journaled { document, events, bytes } => {
                 if self.growth.note(&document, events, bytes) {

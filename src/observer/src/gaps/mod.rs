@@ -380,7 +380,7 @@ impl FormationGaps {
                     GapReason::HandshakeFailed | GapReason::DeviceRejected => now,
                     // The document is stored, so resending it changes nothing.
                     GapReason::NestingTooDeep => continue,
-                    // Retries follow the document's backoff, which a reconnect doesn't reset.
+                    // A reconnect makes no room.
                     GapReason::DocumentQuota => continue,
                     // The device's circuit breaker outlasts its connections.
                     GapReason::DeviceNotPushing => continue,

@@ -31,6 +31,7 @@ use super::item::Item;
 use super::proposer::{Proposer, RestartRequired};
 use super::spans::AppendSpans;
 use crate::document::event;
+use crate::gaps::FormationGaps;
 
 /// Maximum number of events per item and per command.
 pub(crate) const ITEM_EVENTS_MAX: usize = 500;
@@ -63,6 +64,8 @@ pub(crate) enum Notice {
     Settled(u64),
     /// The document can't be journaled, for the given reason.
     Failed(DocumentKey, String),
+    /// The formation has no room for the document.
+    OverQuota(DocumentKey),
     /// The document's events depend on a change that isn't committed.
     Diverged(DocumentKey),
     /// Events of the document were journaled, so the document may be due for compaction.
@@ -210,7 +213,8 @@ impl<J: Journal> Pipeline<J> {
     /// Notifies the formations of the result of a command.
     async fn report(&self, jobs: &[Job], result: &Result<(), Rejection>) {
         for (at, job) in jobs.iter().enumerate() {
-            self.update_gaps(&job.item, result.as_ref().err());
+            let gaps = self.proposer.metrics.gaps.of(&self.proposer.org, &job.item.app);
+            update_gaps(&gaps, &job.item, result.as_ref().err());
             let document = job.item.document.clone();
             let notice = match result {
                 Ok(()) => Notice::Journaled {
@@ -220,6 +224,9 @@ impl<J: Journal> Pipeline<J> {
                 },
                 Err(rejection) if rejection.code == code::MISSING_ANCESTOR => {
                     Notice::Diverged(document)
+                }
+                Err(rejection) if rejection.code == code::DOCUMENT_QUOTA_EXCEEDED => {
+                    Notice::OverQuota(document)
                 }
                 Err(Rejection { code, detail, .. }) => {
                     Notice::Failed(document, format!("{code}: {detail}"))
@@ -231,25 +238,6 @@ impl<J: Journal> Pipeline<J> {
             if !later {
                 notify(job, Notice::Settled(job.item.ticket)).await;
             }
-        }
-    }
-
-    /// Records the gap that a rejected item leaves, or clears the gap that an accepted one fills.
-    fn update_gaps(&self, item: &Item, rejection: Option<&Rejection>) {
-        let gaps = self.proposer.metrics.gaps.of(&self.proposer.org, &item.app);
-        let document = item.document.as_str();
-        let Some(rejection) = rejection else {
-            return gaps.clear_document(document, |reason, _| reason == GapReason::DocumentQuota);
-        };
-        let reason = match &*rejection.code {
-            // The links are reopened, and the devices resend the document.
-            code::MISSING_ANCESTOR => return,
-            code::DOCUMENT_QUOTA_EXCEEDED => GapReason::DocumentQuota,
-            _ => GapReason::DocumentRejected,
-        };
-        // Every device of a mesh offers the same document, which is still only one gap.
-        if !gaps.has(reason, document) {
-            gaps.record(reason, Some(document), item.sender, &rejection.detail);
         }
     }
 
@@ -325,6 +313,24 @@ impl<J: Journal> Pipeline<J> {
         let bytes = codec::encode(event);
         let staged = self.proposer.stage(&item.app, &item.document, &bytes).await?;
         Ok(staged.map(|(id, parts)| SequencedEvent::Staged { id, parts }))
+    }
+}
+
+/// Records the gap that a rejected item leaves, or clears the gap that an accepted one fills.
+pub(crate) fn update_gaps(gaps: &FormationGaps, item: &Item, rejection: Option<&Rejection>) {
+    let document = item.document.as_str();
+    let Some(rejection) = rejection else {
+        return gaps.clear_document(document, |reason, _| reason == GapReason::DocumentQuota);
+    };
+    let reason = match &*rejection.code {
+        // The links are reopened, and the devices resend the document.
+        code::MISSING_ANCESTOR => return,
+        code::DOCUMENT_QUOTA_EXCEEDED => GapReason::DocumentQuota,
+        _ => GapReason::DocumentRejected,
+    };
+    // Every device of a mesh offers the same document, which is still only one gap.
+    if !gaps.has(reason, document) {
+        gaps.record(reason, Some(document), item.sender, &rejection.detail);
     }
 }
 

@@ -69,7 +69,7 @@ impl LinkStates {
             exchanges: ExchangeTable::new(&self.budget),
             probes: Probes::default(),
             malformed: 0,
-            rejected: Quarantine::default(),
+            rejected: Quarantine::new(&self.budget),
             orphan_budget: self.orphan_budget.of_another_link(),
         };
         self.states.insert(link, state);

@@ -11,12 +11,14 @@
 //!
 //! Nothing here reads a clock: the caller passes a [`Moment`] with each event.
 
+mod items;
 mod light;
 mod links;
 mod nesting;
 mod output;
 mod probes;
 mod quarantine;
+mod quota;
 mod rejections;
 mod relearning;
 mod replicas;
@@ -31,7 +33,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use peat_gateway_api_types::GapReason;
 use peat_gateway_materialized::untrusted as chunks;
 use peat_gateway_mesh::negentropy;
-use peat_gateway_state::command::{EventBody, NewEvent};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::record::DeletionReason;
 use peat_gateway_state::space::ReadError;
@@ -40,9 +41,7 @@ use crate::device::timing::SPREAD_TIME;
 use crate::device::{Devices, Effect, Handling, Index, Mention, Pending, Sample};
 use crate::document::replica::Replica;
 use crate::document_message::DocumentMessage;
-use crate::journal::item::Item;
-use crate::journal::pipeline::pieces;
-use crate::journal::{Journal, spans};
+use crate::journal::Journal;
 use crate::metrics::Metrics;
 use crate::moment::Moment;
 use crate::reply::LinkId;
@@ -50,6 +49,7 @@ use links::LinkStates;
 pub(crate) use links::probe;
 use output::Output;
 use quarantine::Quarantine;
+use quota::Quota;
 use rejections::classify;
 use relearning::Relearning;
 use replicas::Replicas;
@@ -79,6 +79,7 @@ pub(crate) struct Observation<J> {
     relearning: Option<Relearning>,
     /// The documents that can't be journaled.
     quarantine: Quarantine,
+    quota: Quota,
     metrics: Metrics,
     /// The time of the current event, which every method that handles one sets first.
     now: Moment,
@@ -101,7 +102,8 @@ impl<J: Journal> Observation<J> {
             stale: StaleDocuments::new(budget),
             reviews: Reviews::new(budget, now.unix_ms),
             relearning: None,
-            quarantine: Quarantine::default(),
+            quarantine: Quarantine::new(budget),
+            quota: Quota::default(),
             metrics,
             now,
         }
@@ -174,9 +176,14 @@ impl<J: Journal> Observation<J> {
         };
         let Some(handling) = self.devices.classify(link, &document, mention) else { return Ok(()) };
         let ticket = self.output.newest_ticket();
+        let lacks_room = self.lacks_room(link, &document, &message)?;
         let Novelty { is_change, is_irregular, is_active } =
-            self.take_version(&document, mention, handling, message)?;
-        let pending = self.pending(link, &document);
+            self.take_version(&document, mention, handling, message, lacks_room)?;
+        let pending = if lacks_room {
+            Some(Pending::OverQuota { is_due: false })
+        } else {
+            self.pending(link, &document)
+        };
         let has_events = self.output.newest_ticket() > ticket;
         let effect = Effect { pending, has_events, is_change, is_irregular, is_active };
         self.devices.record_message(&document, mention, handling, effect, self.now.instant);
@@ -211,6 +218,7 @@ impl<J: Journal> Observation<J> {
         mention: Mention,
         handling: Handling,
         message: DocumentMessage,
+        lacks_room: bool,
     ) -> Result<Novelty, ReadError> {
         let link = handling.source.link;
         // The versions of a document that is ignored or on hold aren't compared, so any may be a change.
@@ -222,7 +230,8 @@ impl<J: Journal> Observation<J> {
         }
         let key = state.peer;
         let device = state.device;
-        let is_on_hold = state.rejected.until(document, self.now.instant).is_some()
+        let is_on_hold = lacks_room
+            || state.rejected.until(document, self.now.instant).is_some()
             || self.quarantine.until(document, self.now.instant).is_some();
         let is_ignored = self.reviews.is_ignored(document);
         if self.relearn(link, document, &message, is_ignored || is_on_hold) {
@@ -241,6 +250,10 @@ impl<J: Journal> Observation<J> {
             self.unconfirmed_deletions.remove(&(key, document.clone()));
         }
         if is_on_hold {
+            if lacks_room && let DocumentMessage::Sync { payload, is_listed: false, .. } = &message
+            {
+                self.park(handling, document, payload);
+            }
             return skipped;
         }
         let heads = message.heads();
@@ -339,6 +352,7 @@ impl<J: Journal> Observation<J> {
         work: impl FnOnce(&mut Self, &mut Replica) -> Result<bool, VersionError>,
     ) -> Result<(), ReadError> {
         let Some(mut replica) = self.replica(document)? else { return Ok(()) };
+        let was_live = replica.is_live();
         self.identify_holders(&mut replica);
         replica.time_fields = self.reviews.time_fields(document);
         // `apply` keeps the versions that a policy asks for from the events' `before` images.
@@ -356,6 +370,9 @@ impl<J: Journal> Observation<J> {
         match result {
             Ok(Ok(true)) => {
                 replica.end_message();
+                if replica.is_live() && !was_live {
+                    self.quota.record_added(document, replica.newest_ticket);
+                }
                 self.stale.record(document, &replica, self.now.instant);
                 self.replicas.put(document.clone(), replica, self.output.committed());
             }
@@ -396,6 +413,7 @@ impl<J: Journal> Observation<J> {
     pub(crate) fn committed(&mut self, ticket: u64) {
         self.output.commit(ticket);
         self.replicas.committed(self.output.committed());
+        self.quota.committed(self.output.committed());
     }
 
     /// Puts a document that can't be journaled on hold, and raises an alarm.
@@ -437,53 +455,5 @@ impl<J: Journal> Observation<J> {
         let text = replica.state().to_json().to_string();
         self.replicas.put(document.clone(), replica, self.output.committed());
         Some(text)
-    }
-
-    /// Queues events for the pipeline in items that fit a command, and records the last ticket in the replica.
-    fn enqueue(
-        &mut self,
-        link: LinkId,
-        document: &DocumentKey,
-        replica: &mut Replica,
-        mut events: Vec<NewEvent>,
-    ) {
-        if events.is_empty() {
-            return;
-        }
-        if !replica.is_deleted() {
-            self.devices.record_stored(document, |hash| replica.knows(hash));
-            self.reviews.record_content(document, &events);
-        }
-        self.reviews.record_events(document, replica, self.now.unix_ms);
-        let too_deep = self.update_gaps(link, document, replica, &events).then_some(true);
-        events.iter_mut().for_each(|event| event.too_deep = too_deep);
-        for event in &mut events {
-            match event.body {
-                EventBody::Versions { .. } if replica.is_deleted() => {
-                    replica.images.complete_deleted(event)
-                }
-                _ => replica.images.complete(event),
-            }
-        }
-        self.metrics.changes_observed.inc_by(events.len() as u64);
-        let sender = self.links.key_of(link);
-        if !replica.is_diverged() {
-            // Mirrors what `apply` will do.
-            replica.versions.holders = Vec::from_iter(self.links.device_of(link));
-        }
-        for (events, bytes) in pieces(events) {
-            replica.newest_ticket = self.output.newest_ticket() + 1;
-            let item = Item {
-                app: self.store.app.clone(),
-                document: document.clone(),
-                ticket: replica.newest_ticket,
-                sender,
-                events,
-                bytes,
-                trace: None,
-            };
-            let trace = spans::received(&self.store.org, &item, self.now.span_start);
-            self.output.push(Item { trace, ..item });
-        }
     }
 }

@@ -84,7 +84,7 @@ impl<J: Journal> Observation<J> {
         // If the journal rejected the document, the pipeline has already recorded that, with the device.
         let gaps = self.gaps();
         let key = document.as_str();
-        if !gaps.has(GapReason::DocumentQuota, key) && !gaps.has(GapReason::DocumentRejected, key) {
+        if !gaps.has(GapReason::DocumentRejected, key) {
             gaps.record(GapReason::DocumentRejected, Some(key), None, reason);
         }
         if self.quarantine.hold(document, self.now.instant) {
@@ -204,7 +204,7 @@ impl<J: Journal> Observation<J> {
         }
     }
 
-    fn gaps(&self) -> FormationGaps {
+    pub(super) fn gaps(&self) -> FormationGaps {
         self.metrics.gaps.of(&self.store.org, &self.store.app)
     }
 

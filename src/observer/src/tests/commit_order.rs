@@ -3,10 +3,11 @@
 use automerge::sync::{State, SyncDoc};
 use automerge::transaction::Transactable;
 use automerge::{ActorId, Automerge, ROOT};
+use peat_gateway_api_types::GapReason;
 use tokio::time::timeout;
 
 use super::fake_journal::{FakeJournal, Mode};
-use super::harness::{Harness, LINK, WAIT_TIMEOUT, app, device, key, written};
+use super::harness::{Harness, LINK, WAIT_TIMEOUT, app, device, everything, key, org, written};
 use crate::document_message::DocumentMessage;
 use crate::journal::pipeline::{ITEM_EVENTS_MAX, Notice, QUEUE_ITEMS_MAX};
 use crate::moment::Moment;
@@ -78,9 +79,9 @@ async fn full_journal_delays_replies_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn document_over_its_quota_is_put_on_hold_and_others_continue() {
+async fn rejected_document_is_put_on_hold_and_others_continue() {
     let mut harness = Harness::new();
-    harness.journal.set_mode(Mode::OverQuota(key("docs:b")));
+    harness.journal.set_mode(Mode::Rejects(key("docs:b")));
     for name in ["docs:a", "docs:b", "docs:c"] {
         harness.push(name, &written(2));
     }
@@ -97,6 +98,36 @@ async fn document_over_its_quota_is_put_on_hold_and_others_continue() {
     assert_eq!(harness.proposer.metrics.documents_unanswered.get(), 1);
     harness.push("docs:b", &written(1));
     assert!(!harness.observation.output.has_items(), "the document is on hold");
+}
+
+/// More documents than any table of the observer has room for, and a quota that falls below what it has counted on.
+#[tokio::test]
+async fn documents_over_the_quota_are_not_proposed_and_have_their_own_gap() {
+    let mut harness = Harness::new();
+    let metrics = harness.proposer.metrics.clone();
+    let _tracked = metrics.gaps.track(&org(), &app());
+    let document = written(1);
+    harness.push("docs:stored", &document);
+    harness.submit().await;
+    harness.settled().await;
+    harness.journal.set_document_quota(1);
+    harness.push("docs:rejected", &document);
+    harness.submit().await;
+    assert!(matches!(harness.settled().await[..], [Notice::OverQuota(_)]));
+
+    let message = everything(&document);
+    for number in 0..10_100 {
+        harness.send_message(LINK, &format!("docs:{number}"), message.clone());
+    }
+    harness.push("docs:rejected", &document);
+    assert!(!harness.observation.output.has_items());
+    let report = metrics.gaps.report_at(std::time::Instant::now(), |_, _| Vec::new());
+    assert!(report[0].gaps_by_reason.keys().eq(&[GapReason::DocumentQuota]), "{report:?}");
+    let summaries = harness.observation.devices.summarize(2, std::time::Instant::now());
+    assert_eq!(summaries[0].1.outstanding, 10_101);
+
+    harness.push("docs:stored", &written(1));
+    assert!(harness.observation.output.has_items(), "a stored document needs no room");
 }
 
 #[tokio::test]
@@ -225,7 +256,7 @@ async fn documents_that_arrive_during_a_commit_share_the_next_one() {
 
 #[tokio::test]
 async fn rejected_document_in_a_full_command_costs_few_proposals_and_keeps_the_others_in_order() {
-    let journal = commit_backlog(400, Mode::OverQuota(key("docs:300"))).await;
+    let journal = commit_backlog(400, Mode::Rejects(key("docs:300"))).await;
     let stored = journal.stored.lock().unwrap();
     let others =
         (0..400).filter(|number| *number != 300).map(|number| key(&format!("docs:{number}")));

@@ -10,7 +10,7 @@ use peat_gateway_mesh::policy::Policy;
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::command::{
     AppendChanges, CreateFormation, CreateOrganization, Fence, InitializeCluster, NewEvent,
-    SequencedEvent,
+    QuotaChanges, SequencedEvent, UpdateOrganization,
 };
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, MeshNodeId, OrgId, PublicKey};
@@ -40,8 +40,8 @@ pub(super) enum Mode {
     Blocks,
     /// Proposals have no effect, and report an unknown outcome.
     Unknown,
-    /// The document is over its quota.
-    OverQuota(DocumentKey),
+    /// The document's events are invalid.
+    Rejects(DocumentKey),
     /// The journal is full.
     Full,
 }
@@ -113,21 +113,29 @@ impl FakeJournal {
         self.mode.send_replace(mode);
     }
 
+    pub(super) fn set_document_quota(&self, max: u32) {
+        let quotas =
+            QuotaChanges { max_documents_per_formation: Some(max), ..QuotaChanges::default() };
+        let command = UpdateOrganization {
+            org_id: org(),
+            expected_revision: None,
+            display_name: None,
+            quotas,
+        };
+        let outcome = self.apply(Command::UpdateOrganization(command));
+        assert!(!matches!(outcome, Outcome::Rejected(_)), "{outcome:?}");
+    }
+
     /// Commits a command, whatever the mode.
     pub(super) fn apply(&self, command: Command) -> Outcome {
         self.stored.lock().unwrap().apply(&Envelope::new(self.actor(), command))
     }
 
     pub(super) fn append(&self, append: &AppendChanges) -> Outcome {
-        if let Mode::OverQuota(document) = &*self.mode.borrow()
+        if let Mode::Rejects(document) = &*self.mode.borrow()
             && append.batches.iter().any(|batch| batch.document == *document)
         {
-            let rejection = Rejection::new(
-                RejectionKind::TooMany,
-                "document_quota_exceeded",
-                "too many documents",
-            );
-            return rejection.into();
+            return Rejection::new(RejectionKind::Invalid, "invalid_request", "invalid").into();
         }
         let mut stored = self.stored.lock().unwrap();
         let command = Command::AppendChanges(append.clone());

@@ -115,6 +115,7 @@ impl Harness {
                 Notice::Failed(document, reason) => {
                     self.observation.failed(document, reason, Moment::now());
                 }
+                Notice::OverQuota(document) => self.observation.over_quota(document, Moment::now()),
                 Notice::Diverged(document) => self.observation.diverged(document, Moment::now()),
                 Notice::Journaled { .. } => {}
             }

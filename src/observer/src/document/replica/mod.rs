@@ -175,6 +175,11 @@ impl Replica {
         self.held.hashes().is_empty() && !self.deleted
     }
 
+    /// Whether the document has content, and so counts against the quota.
+    pub(crate) fn is_live(&self) -> bool {
+        !self.is_new() && !self.deleted
+    }
+
     /// Whether some device holds a different version.
     pub(crate) fn is_diverged(&self) -> bool {
         !self.versions.alternatives.is_empty()

@@ -124,6 +124,7 @@ impl<J: Journal> Observation<J> {
             .into_iter()
             .chain(self.undecided.due())
             .chain(self.stale.due())
+            .chain(self.quota.due)
             .min()
     }
 
@@ -148,7 +149,7 @@ impl<J: Journal> Observation<J> {
             }
         }
         self.report_stale();
-        Ok(())
+        self.review_quota()
     }
 
     /// Returns the command that stores the uptime, if that is due. A formation in which nothing can expire stores none.

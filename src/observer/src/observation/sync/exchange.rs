@@ -96,7 +96,7 @@ pub(crate) struct Announcement {
 
 impl Announcement {
     /// Whether this is Automerge's reset message: the device doesn't know our last sync.
-    fn is_reset(&self) -> bool {
+    pub(super) fn is_reset(&self) -> bool {
         !self.heads.is_empty() && self.have == [Have::default()] && !self.carried_changes
     }
 }

@@ -105,6 +105,21 @@ impl<J: Journal> Observation<J> {
         }
     }
 
+    /// Parks a device's sync state without acknowledging anything, unless it is parked. Without any reply, it would count
+    /// a failure each time it offers the document.
+    pub(super) fn park(&mut self, handling: Handling, document: &DocumentKey, payload: &[u8]) {
+        let message = chunks::catch_panic(|| Message::decode(payload));
+        if message.is_ok_and(|message| !announcement(message, false, handling).is_reset()) {
+            let reply = SyncReply {
+                link: handling.source.link,
+                document: document.clone(),
+                payload: Exchange::probe().encode().into(),
+                urgency: urgency(handling),
+            };
+            self.output.reply_when_committed(0, reply);
+        }
+    }
+
     /// Replies that the gateway has what a device has announced.
     fn confirm(&mut self, handling: Handling, document: &DocumentKey, announcement: &Announcement) {
         let link = handling.source.link;

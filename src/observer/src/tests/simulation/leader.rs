@@ -24,6 +24,7 @@ use crate::formation::{Links, Progress, Summaries, observe};
 use crate::gaps::Guard;
 use crate::journal::Journal as _;
 use crate::journal::item::Item;
+use crate::journal::pipeline::update_gaps;
 use crate::link::connection::{Arrival, LinkHandle};
 use crate::link::peers::{ConnectedPeer, Peers};
 use crate::metrics::Metrics;
@@ -216,6 +217,8 @@ impl Leader {
     pub(super) fn commit(&mut self) -> Vec<DocumentKey> {
         let Some(ticket) = self.proposed.last().map(|item| item.ticket) else { return Vec::new() };
         let documents = self.proposed.iter().map(|item| item.document.clone()).collect();
+        let gaps = self.metrics.gaps.of(&org(), &app());
+        self.proposed.iter().for_each(|item| update_gaps(&gaps, item, None));
         let batch = |item: Item| DocumentBatch {
             app_id: item.app,
             document: item.document,

@@ -14,6 +14,7 @@ mod device;
 mod leader;
 mod ledger;
 mod network;
+mod quota;
 mod report;
 mod script;
 mod workloads;

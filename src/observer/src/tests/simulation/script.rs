@@ -42,6 +42,8 @@ pub(super) enum Step {
     RequestCheck,
     /// An operator has the documents expire that no device holds.
     ExpireUnheld,
+    /// An operator sets the quota of documents.
+    SetQuota(u32),
     KillLeader,
     /// The leader processes no frames for this long.
     Stall(Duration),

@@ -337,6 +337,7 @@ impl World {
             Step::ExpireUnheld => {
                 self.leader.iter_mut().for_each(|leader| leader.expire_unheld(moment))
             }
+            Step::SetQuota(max) => self.journal.set_document_quota(max),
             Step::Stall(time) => {
                 self.leader.iter_mut().for_each(|leader| leader.busy_until = moment.instant + time);
             }
