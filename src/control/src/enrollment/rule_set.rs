@@ -12,8 +12,7 @@ use peat_gateway_state::record::AdmissionRule;
 
 use crate::{Error, Snapshot};
 
-/// Maximum number of organizations whose parsed rules a node caches. When exceeded, the cache is cleared and
-/// rules are parsed again on demand.
+/// Maximum number of organizations whose parsed rules a node caches. When full, an arbitrary one is evicted.
 const CACHED_MAX: usize = 128;
 /// The claims in which Entra ID can be configured to send groups. It still reports an overage as one of `groups`.
 const ROLE_CLAIMS: [&str; 2] =
@@ -124,7 +123,7 @@ impl RuleSetCache {
         let rule_set = Arc::new(RuleSet { revision, rules: rules.collect::<Result<_, _>>()? });
         let mut cached = lock();
         if cached.len() >= CACHED_MAX {
-            cached.clear();
+            cached.extract_if(|_, _| true).next();
         }
         cached.insert(org.clone(), rule_set.clone());
         Ok(rule_set)

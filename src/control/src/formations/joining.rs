@@ -14,7 +14,7 @@ use crate::enrollment::Enrolled;
 use crate::enrollment::tokens::CreatedToken;
 use crate::{Error, Reply};
 
-/// Maximum number of cached identities. At the limit, all entries are cleared.
+/// Maximum number of cached identities. At the limit, an arbitrary one is evicted.
 const IDENTITIES_MAX: usize = 10_000;
 
 /// What a device needs from a formation's genesis to connect.
@@ -95,7 +95,7 @@ impl Formations {
                 let identity = self.derive_identity(formation).await?;
                 let mut identities = self.identities.lock();
                 if identities.len() >= IDENTITIES_MAX {
-                    identities.clear();
+                    identities.extract_if(|_, _| true).next();
                 }
                 identities.insert(key, identity.clone());
                 identity
