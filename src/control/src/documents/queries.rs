@@ -110,8 +110,11 @@ impl Documents {
         let mut session = self.query_thread.begin(snapshot, scope)?;
         newer.map(|newer| session.omit_erased(&newer)).transpose()?;
         let QueryPage { limit, with_total, .. } = page;
-        let page_id =
-            |cursor: &str| format!("{id:?} {parameters:?} {as_of:?} {with_total} {cursor}");
+        // After an erasure, the matches have to be counted again.
+        let erased = session.erased_count();
+        let page_id = |cursor: &str| {
+            format!("{id:?} {erased} {parameters:?} {as_of:?} {with_total} {cursor}")
+        };
         let remainders = &self.query_thread.remainders;
         let (session, mut scan) = match cursor.and_then(|cursor| remainders.take(&page_id(cursor)))
         {

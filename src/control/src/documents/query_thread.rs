@@ -98,6 +98,11 @@ impl Session {
         Ok(())
     }
 
+    /// Returns the number of documents that the session leaves out.
+    pub(super) fn erased_count(&self) -> usize {
+        self.erased.len()
+    }
+
     pub(super) fn into_snapshot(self) -> Snapshot {
         self.snapshot
     }

@@ -123,7 +123,7 @@ async fn pages_of_a_sorted_listing_share_their_scans_and_read_no_content() {
 }
 
 #[tokio::test]
-async fn pages_of_versions_and_of_changes_share_one_replay() {
+async fn pages_of_versions_share_one_replay_and_those_of_changes_list_each_once() {
     const KEY: &str = "units:1";
     let (service, cluster) = with_formation().await;
     let documents = &service.documents;
