@@ -5,7 +5,7 @@ use std::sync::Arc;
 use automerge::Change;
 use peat_gateway_materialized::{Document as Materialized, State, changes_of};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
-use peat_gateway_state::record::Document;
+use peat_gateway_state::record::{ChangeRow, Document};
 use peat_gateway_state::{Reader, Space, keys, query};
 
 use crate::Error;
@@ -93,19 +93,34 @@ impl StoredDocument<'_> {
             }
             (None, _) => (query::document_base(reader, org, app, key)?, head.base_sequence),
         };
-        let mut rows = Vec::new();
-        if head.changes > 0 {
-            query::scan_changes(reader, (org, app), key, through + 1, &mut |_, row| {
-                rows.push(row.bytes);
-                true
-            })?;
-        }
+        let rows = self.changes_after(through)?;
         let changes = || rows.iter().map(Vec::as_slice);
         let quick = Materialized::load_within(&base, changes(), QUICK_STATE_BYTES_MAX);
         match quick.map(State::Materialized) {
             Ok(state) if self.has_heads(&state) => Ok(state),
             _ => State::load(&base, changes()).map_err(Error::internal),
         }
+    }
+
+    /// Returns the stored changes of the events after a document sequence.
+    fn changes_after(&self, through: u64) -> Result<Vec<Vec<u8>>, Error> {
+        let Self { reader, org, app, key, head } = *self;
+        let mut changes = Vec::new();
+        if head.changes == 0 {
+            return Ok(changes);
+        }
+        // Looking up a document's only row is cheaper than a seek.
+        if through == head.base_sequence && head.document_sequence == through + 1 {
+            let row = keys::document_change(&keys::document(org, app, key), through + 1);
+            if let Some(row) = query::record::<ChangeRow>(reader, Space::DocumentChange, &row)? {
+                return Ok(row.into_changes().map(|change| change.bytes).collect());
+            }
+        }
+        query::scan_changes(reader, (org, app), key, through + 1, &mut |_, change| {
+            changes.push(change.bytes);
+            true
+        })?;
+        Ok(changes)
     }
 
     fn has_heads(&self, state: &State) -> bool {
