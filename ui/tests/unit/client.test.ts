@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { send } from '#lib/api/client.ts';
+import { getReply, send } from '#lib/api/client.ts';
 
 /** Sends one write to a mock gateway that returns these statuses, repeating the last one indefinitely. */
 async function write(...statuses: number[]) {
@@ -41,4 +41,17 @@ test("a request requires the previous response's index, and a rejection is not r
 test('after a minute, the outcome is unknown only if an attempt may have succeeded', async () => {
   expect((await write(504, 503)).outcome).toBe('unknown_outcome');
   expect((await write(503)).outcome).toBe('code_503');
+});
+
+test('a list is read without the optional parameters that an older node rejects', async () => {
+  const urls: string[] = [];
+  vi.stubGlobal('location', { origin: 'http://localhost' });
+  vi.stubGlobal('fetch', async (url: string) => {
+    urls.push(url);
+    return url.includes('key_count')
+      ? Response.json({ code: 'invalid_query' }, { status: 400 })
+      : Response.json([]);
+  });
+  expect((await getReply('/documents?total=true&key_count=false')).value).toEqual([]);
+  expect(urls).toEqual(['/documents?total=true&key_count=false', '/documents?total=true']);
 });

@@ -123,9 +123,10 @@ export async function getReply<T>(url: string, background = false): Promise<Repl
     }
     const problem: Problem = result.problem;
     if (await recovers(problem, url, tries)) continue;
-    // An older node can't count a list, and no node counts a very long one. The rows are still of use.
-    if (problem.code === 'invalid_query' && target.searchParams.has('total')) {
-      target.searchParams.delete('total');
+    // An older node lacks these parameters, and no node counts a very long list. The rows are still of use.
+    const optional = ['key_count', 'total'].find((name) => target.searchParams.has(name));
+    if (problem.code === 'invalid_query' && optional) {
+      target.searchParams.delete(optional);
       return getReply(target.pathname + target.search, background);
     }
     if (problem.code === 'unreachable') connection.lostSince ??= began;

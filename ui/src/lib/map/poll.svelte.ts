@@ -55,9 +55,15 @@ export class Poll<Page> {
     const pages: Page[] = [];
     let next: string | undefined = url;
     while (next && pages.length < this.pagesMax && !stop.aborted) {
-      const reply: { value: Page; next?: string } = await getReply<Page>(next, true);
-      pages.push(reply.value);
-      next = reply.next;
+      try {
+        const reply: { value: Page; next?: string } = await getReply<Page>(next, true);
+        pages.push(reply.value);
+        next = reply.next;
+      } catch (error) {
+        // The latest positions of a very long history are still a trail.
+        if (pages.length && Problem.from(error).code === 'history_too_long') break;
+        throw error;
+      }
     }
     if (stop.aborted) return;
     this.result = { url, pages, hasMore: !!next, requestedAt };

@@ -28,6 +28,7 @@
       ...filter,
       ...pickParams('q'),
       order: param('order') ? 'newest' : 'key',
+      key_count: false,
     }),
   );
   const chosen = $derived(page.params.document_id);
