@@ -7,7 +7,7 @@
 //! until that event is alone, and grows it again after successes. The event's document then moves to a
 //! lane of its own, so that the other documents can show whether the destination accepts anything at all.
 //!
-//! If the destination writes objects, each collection has a lane, whose new events wait until they are released.
+//! If the destination lingers, new events wait until they are released. If it writes objects, each collection has a lane.
 
 use std::collections::hash_map::DefaultHasher;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -50,6 +50,8 @@ pub(crate) struct Lanes {
     /// The lanes of the first collections, if the destination writes objects. Further ones share these by hash.
     collections: HashMap<String, usize>,
     limits: DeliveryLimits,
+    /// Whether new events wait for [`Lanes::release`].
+    accumulates: bool,
     /// The number of events queued or in flight.
     events: usize,
     /// The total body size of all queued events.
@@ -76,7 +78,7 @@ struct Repeat {
 
 impl Lanes {
     /// Builds empty lanes.
-    pub(crate) fn new(limits: DeliveryLimits) -> Self {
+    pub(crate) fn new(limits: DeliveryLimits, linger: Duration) -> Self {
         let mut lanes = Vec::new();
         lanes.resize_with(limits.lanes.max(1), Lane::default);
         Self {
@@ -87,6 +89,7 @@ impl Lanes {
             accumulating: Vec::new(),
             collections: HashMap::new(),
             limits,
+            accumulates: limits.writes_objects || !linger.is_zero(),
             events: 0,
             bytes: 0,
         }
@@ -264,7 +267,7 @@ impl Lanes {
 
     /// Whether the queued events would fill a batch.
     pub(crate) fn has_full_batch(&self) -> bool {
-        self.bytes >= self.limits.batch_bytes
+        self.bytes >= self.limits.batch_bytes || self.events >= self.limits.batch_events
     }
 
     /// Releases a batch that was delivered, so that the lane continues. An isolated document returns to its shared lane.
@@ -300,7 +303,7 @@ impl Lanes {
 
     /// Makes a lane that has no attempt in flight ready, if it has events.
     fn schedule(&mut self, index: usize) {
-        let may_wait = self.limits.writes_objects && !self.is_isolated(index);
+        let may_wait = self.accumulates && !self.is_isolated(index);
         let lane = &mut self.lanes[index];
         lane.is_scheduled = !lane.queue.is_empty();
         if !lane.is_scheduled {

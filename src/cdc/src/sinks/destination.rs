@@ -287,7 +287,7 @@ pub trait Destination: Send + Sync {
     /// If the future is dropped, the events may or may not have arrived.
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>>;
 
-    /// Returns how long new events accumulate, for a destination that writes objects.
+    /// Returns the minimum interval between batches of new events, unless a batch is full or its events are older.
     fn linger(&self) -> Duration {
         Duration::ZERO
     }

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use peat_gateway_state::ids::AppId;
@@ -14,6 +15,8 @@ use super::{Delivery, DeliveryLimits, Destination, Failure, Receipt, Stored};
 pub(super) trait Server: Send + Sync + Sized + 'static {
     /// Maximum number of events per batch.
     const BATCH_EVENTS_MAX: usize;
+    /// See [`Destination::linger`].
+    const LINGER: Duration = Duration::ZERO;
 
     /// The connection that is reused from one successful batch to the next.
     type Connection: Send;
@@ -36,6 +39,11 @@ pub(super) trait Server: Send + Sync + Sized + 'static {
         &self,
         connection: &mut Self::Connection,
     ) -> impl Future<Output = Result<Vec<String>, Failure>> + Send;
+
+    /// The end of [`Destination::check`], which runs beside [`Server::write`]. Returns a warning.
+    fn check_devices(&self) -> impl Future<Output = Option<String>> + Send {
+        async { None }
+    }
 
     /// See [`Destination::read_back`].
     fn read_back(
@@ -106,6 +114,10 @@ impl<S: Server> Destination for Session<S> {
         })
     }
 
+    fn linger(&self) -> Duration {
+        S::LINGER
+    }
+
     fn checkpoint(&self) -> Option<String> {
         self.server.checkpoint()
     }
@@ -114,8 +126,10 @@ impl<S: Server> Destination for Session<S> {
         Box::pin(async move {
             let mut slot = self.connection.lock().await;
             let mut connection = self.take(&mut slot).await?;
-            let warnings = self.server.check(&mut connection).await?;
+            let mut warnings = self.server.check(&mut connection).await?;
             *slot = Some(connection);
+            drop(slot);
+            warnings.extend(self.server.check_devices().await);
             Ok(warnings)
         })
     }

@@ -143,7 +143,7 @@ struct Worker<J> {
     lanes: Lanes,
     breaker: CircuitBreaker,
     throttle: Throttle,
-    /// Until when new events accumulate, if the destination writes objects.
+    /// Until when new events accumulate, if the destination lingers.
     lingers_until: Option<Instant>,
     /// The newest event that the destination accepted, and when.
     last_accepted: Option<(Delivery, Instant)>,
@@ -171,6 +171,7 @@ struct Worker<J> {
 impl<J: Journal> Worker<J> {
     fn new(context: WorkerContext<J>) -> Self {
         let limits = context.destination.limits();
+        let lanes = Lanes::new(limits, context.destination.linger());
         let source = Arc::new(Source { sink: context.sink.clone(), renderer: context.renderer });
         Self {
             progress: Progress::resume(&context.cursor),
@@ -201,7 +202,7 @@ impl<J: Journal> Worker<J> {
             blocked_event_bytes: None,
             pending: VecDeque::new(),
             pending_through: 0,
-            lanes: Lanes::new(limits),
+            lanes,
             breaker: CircuitBreaker::new(Instant::now()),
             throttle: Throttle::default(),
             lingers_until: None,
@@ -340,7 +341,7 @@ impl<J: Journal> Worker<J> {
     /// attempt has to wait for its turn.
     fn start(&mut self) -> Option<Instant> {
         let now = Instant::now();
-        let lingers_until = self.release_objects(now);
+        let lingers_until = self.release_accumulated(now);
         while self.lanes.has_ready()
             && self.attempts.len() < self.limits.attempts_max
             && self.breaker.admits(self.attempts.len(), now)

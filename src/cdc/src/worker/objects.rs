@@ -1,4 +1,4 @@
-//! The rules for destinations that write objects: when new events are uploaded, and when a failed upload is repeated.
+//! When accumulated events are sent, and when a failed upload is repeated to a destination that writes objects.
 //!
 //! An object is named after its content. A retry with other events would store those of an upload whose response was lost
 //! a second time, so a batch is split only if its events may be the cause.
@@ -40,7 +40,7 @@ impl<J: Journal> Worker<J> {
     }
 
     /// Releases the accumulated events if they are due. Otherwise, returns when they will be.
-    pub(super) fn release_objects(&mut self, now: Instant) -> Option<Instant> {
+    pub(super) fn release_accumulated(&mut self, now: Instant) -> Option<Instant> {
         if !self.lanes.is_accumulating() {
             return None;
         }

@@ -9,6 +9,7 @@
 use peat_gateway_state::record::CHECKPOINT_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
+use super::lookups::{from_document, from_history};
 use super::sql::{Sql, column};
 use crate::sinks::Failure;
 
@@ -16,41 +17,51 @@ use crate::sinks::Failure;
 pub(super) type IsLive<'f> = &'f (dyn Fn(&str, &str) -> bool + Sync);
 
 /// A repair of a document that the gateway doesn't have resets the row's sequences, which isn't a loss.
-const PROBE: &str = "
-    SELECT (SELECT CASE WHEN content_sequence = 0 AND deleted THEN 9223372036854775807 ELSE sequence END
-            FROM {schema}.documents WHERE (org_id, app_id, document_id) = ($1, $2, $3) LIMIT 1),
-           (SELECT CASE WHEN content_sequence = 0 AND deleted THEN 9223372036854775807 ELSE sequence END
-            FROM {schema}.documents WHERE (org_id, app_id, document_id) = ($1, $4, $5) LIMIT 1),
-           EXISTS (SELECT FROM {schema}.events WHERE sequence = $6::bigint AND event_id = $7),
-           $8::regclass::oid::bigint,
-           coalesce(pg_relation_filenode($9::regclass)::bigint, 0),
-           (SELECT count(*) FROM (SELECT FROM {schema}.documents WHERE org_id = $1 LIMIT 200) counted),
-           coalesce((SELECT min(sequence) FROM {schema}.events WHERE sequence > 0) - 1, $6::bigint)";
+const PROBE: &str = concat!(
+    "SELECT (SELECT CASE WHEN content_sequence = 0 AND deleted THEN 9223372036854775807 ELSE sequence END",
+    from_document!("$2", "$3"),
+    "), (SELECT CASE WHEN content_sequence = 0 AND deleted THEN 9223372036854775807 ELSE sequence END",
+    from_document!("$4", "$5"),
+    "), EXISTS (SELECT FROM {schema}.events WHERE sequence = $6::bigint AND event_id = $7),
+        $8::regclass::oid::bigint,
+        coalesce(pg_relation_filenode($9::regclass)::bigint, 0),
+        (SELECT count(*) FROM (
+            SELECT FROM {schema}.documents WHERE org_id = $1 ORDER BY app_id, document_id LIMIT 200) counted),
+        coalesce((SELECT sequence FROM {schema}.events WHERE sequence > 0 ORDER BY sequence LIMIT 1) - 1, $6::bigint)"
+);
 
-const AT_POSITION: &str = "
-    SELECT app_id::text, document_id::text, e.event_id::text, (extract(epoch FROM observed_at) * 1000)::bigint,
-           $3::regclass::oid::bigint
-    FROM {schema}.events e JOIN {schema}.documents d USING (org_id, app_id, document_id)
-    WHERE org_id = $1 AND e.sequence = $2::bigint AND d.sequence >= e.sequence AND d.content_sequence >= e.sequence
-    LIMIT 1";
+const AT_POSITION: &str = concat!(
+    "SELECT app_id::text, document_id::text, event_id::text, (extract(epoch FROM observed_at) * 1000)::bigint,
+            $3::regclass::oid::bigint
+    FROM (SELECT org_id, app_id, document_id, event_id, observed_at FROM {schema}.events WHERE sequence = $2::bigint
+          ORDER BY event_id OFFSET 0) e
+    WHERE org_id = $1 AND $2::bigint <= (SELECT least(sequence, content_sequence)",
+    from_document!("e.app_id", "e.document_id"),
+    ") LIMIT 1"
+);
 
 const ANY_DOCUMENT: &str = "
-    SELECT app_id::text, document_id::text FROM {schema}.documents
-    WHERE org_id = $1 AND content_sequence > 0 AND sequence > 0 LIMIT 1";
+    SELECT app_id::text, document_id::text FROM {schema}.documents d
+    WHERE org_id = $1 AND content_sequence > 0 AND sequence > 0 ORDER BY d.app_id, d.document_id LIMIT 1";
 
-/// Returns the newest event that is left of a formation, and how many documents have a newer one, up to 2. A deleted
-/// document without any events was erased, and doesn't count. The limit bounds the cost in a table that is full of other
-/// formations' events.
-const TAIL: &str = "
-    SELECT last, (SELECT count(*) FROM (
-        SELECT FROM {schema}.documents d WHERE org_id = $1 AND app_id = $2 AND sequence > last AND (NOT deleted OR EXISTS (
-            SELECT FROM {schema}.events e WHERE (e.org_id, e.app_id, e.document_id) = (d.org_id, d.app_id, d.document_id)))
-        LIMIT 2) ahead)
-    FROM (
-        SELECT max(sequence) AS last FROM (
-            SELECT org_id, app_id, observed_at, sequence FROM {schema}.events
-            WHERE sequence > 0 AND sequence < $3::bigint ORDER BY sequence DESC LIMIT 100000) older
-        WHERE org_id = $1 AND app_id = $2 AND observed_at <= to_timestamp($4::float8 / 1000)) kept";
+/// Returns a formation's newest event before a key, or else the row after which to continue in a table that is full of
+/// other formations' events.
+const PREVIOUS_EVENT: &str = "
+    SELECT sequence::bigint, event_id::text, is_own FROM (
+        SELECT sequence, event_id, row_number() OVER (ORDER BY sequence DESC, event_id DESC ROWS CURRENT ROW) AS number,
+               org_id = $1 AND app_id = $2 AND observed_at <= to_timestamp($3::float8 / 1000) AS is_own
+        FROM {schema}.events WHERE sequence > 0 AND (sequence, event_id) < ($4::bigint, $5)
+        ORDER BY sequence DESC, event_id DESC OFFSET 0) older
+    WHERE is_own OR number = 100000 LIMIT 1";
+
+/// Returns up to two of a formation's documents that have an event after a sequence. A deleted document without any
+/// events was erased, and doesn't count.
+const AHEAD: &str = concat!(
+    "SELECT FROM {schema}.documents d WHERE org_id = $1 AND app_id = $2 AND sequence > $3::bigint
+     AND (NOT deleted OR (SELECT true",
+    from_history!("d"),
+    " LIMIT 1)) ORDER BY document_id LIMIT 2"
+);
 
 /// The state of the tables after the sink's latest transaction. See [`super::positions`] for the numbers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -155,6 +166,25 @@ impl Checkpoint {
     }
 }
 
+impl EventWitness {
+    /// Returns the sequence of the newest event that is left of the witness's formation before it.
+    async fn previous(&self, sql: &Sql, org: &str) -> Result<Option<i64>, Failure> {
+        let time = self.observed_ms.to_string();
+        let mut sequence = self.sequence;
+        let mut id = String::new();
+        loop {
+            let parameters = [org, &self.app, &time, &sequence.to_string(), &id];
+            let rows = sql.query("check the tables", PREVIOUS_EVENT, &parameters).await?;
+            let Some(row) = rows.first() else { return Ok(None) };
+            sequence = column(row, 0)?;
+            if column(row, 2)? {
+                return Ok(Some(sequence));
+            }
+            id = column(row, 1)?;
+        }
+    }
+}
+
 impl Witnesses {
     /// Returns witnesses for a position, or `None` unless both tables have the event at that position.
     pub(super) async fn at(sql: &Sql, org: &str, sequence: i64) -> Result<Option<Self>, Failure> {
@@ -222,11 +252,11 @@ impl Witnesses {
         &mut self,
         sql: &Sql,
         org: &str,
+        probe: &Probe,
         is_live: IsLive<'_>,
     ) -> Result<Option<Incomplete>, Failure> {
-        let probe = self.probe(sql, org).await?;
         let is_same_table = self.event.as_ref().is_some_and(|event| event.table == probe.table);
-        let events_through = self.check_events(sql, org, &probe).await?;
+        let events_through = self.check_events(sql, org, probe).await?;
         let needs_decision = is_same_table && events_through.is_some();
         let (file, rows) = probe.documents;
         let (known_file, known_rows) = self.documents;
@@ -263,15 +293,14 @@ impl Witnesses {
         if !probe.has_event && event.table != probe.table {
             return Ok(Some(self.pruned));
         }
-        if !probe.has_event && !event.is_pruned {
-            let sequence = event.sequence.to_string();
-            let time = event.observed_ms.to_string();
-            let row = sql
-                .query_one("check the tables", TAIL, &[org, &event.app, &sequence, &time])
-                .await?;
+        if !probe.has_event
+            && !event.is_pruned
+            && let Some(last) = event.previous(sql, org).await?
+        {
+            let parameters = [org, &event.app, &last.to_string()];
             // If only one document lacks its newest events, that document was erased.
-            if column::<i64>(&row, 1)? > 1 {
-                return Ok(Some(column(&row, 0)?));
+            if sql.query("check the tables", AHEAD, &parameters).await?.len() > 1 {
+                return Ok(Some(last));
             }
         }
         event.table = probe.table;

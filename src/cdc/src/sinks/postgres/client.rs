@@ -1,18 +1,21 @@
 //! Writes each batch in one transaction.
 
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
+use futures_util::join;
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::SinkFilter;
-use serde_json::json;
 use tokio::sync::mpsc;
 
 use super::config::PostgresSink;
 use super::connector::Connector;
-use super::devices::{Compared, DeviceTable};
-use super::documents::{Event, Writer};
+use super::devices::DeviceTable;
+use super::document_rows::Event;
+use super::documents::Writer;
+use super::events::{Error, Rows};
 use super::fence::Fence;
-use super::locations::{self, Fields, Usage};
+use super::locations::{self, Usage};
 use super::monitor::{Monitor, Written};
 use super::positions::{self, Key};
 use super::preparation::Prepared;
@@ -28,6 +31,9 @@ use crate::sinks::{
     Receipt, Stored, TEST_KIND,
 };
 
+/// How long a sink uses only `INSERT` after `COPY` has failed, because each failure costs a connection.
+const COPY_PAUSE: Duration = Duration::from_secs(60);
+
 struct Database {
     connector: Connector,
     schema: String,
@@ -38,13 +44,14 @@ struct Database {
     documents: Documents,
     locate: Option<Locate>,
     locator: Option<Arc<Locator>>,
-    devices: DeviceTable,
+    devices: Arc<DeviceTable>,
     /// `None` if the destination can't be repaired.
     monitor: Option<Monitor>,
     /// `None` outside delivery.
     fence: Option<Fence>,
     /// What the database could store at the latest connection.
     charset: Mutex<Arc<Charset>>,
+    copy_failed_at: Mutex<Option<Instant>>,
 }
 
 struct Connection {
@@ -52,7 +59,6 @@ struct Connection {
     tables: Prepared,
     /// Whether every row was found to have its collection and its location.
     is_filled: bool,
-    devices: Compared,
     relocation: Relocation,
     /// Whether a check has found no erased content since the latest erasure.
     is_erasure_checked: bool,
@@ -73,11 +79,12 @@ impl Open for PostgresSink {
             filter: context.filter.clone(),
             locate: context.locate.clone(),
             locator: context.locator.clone(),
-            devices: DeviceTable::new(context),
+            devices: Arc::new(DeviceTable::new(context)),
             documents: Arc::clone(&context.documents),
             monitor: Monitor::new(context, &self.schema),
             fence: context.lineage.as_ref().map(|lineage| Fence::new(lineage, context.epoch)),
             charset: Mutex::default(),
+            copy_failed_at: Mutex::default(),
         };
         Ok(database.into_destination())
     }
@@ -85,21 +92,21 @@ impl Open for PostgresSink {
 
 impl Server for Database {
     const BATCH_EVENTS_MAX: usize = 2048;
+    /// A transaction costs both sides as much as dozens of events.
+    const LINGER: Duration = Duration::from_millis(40);
 
     type Connection = Connection;
 
     async fn connect(&self) -> Result<Connection, Failure> {
-        let mark = self.fence.map(Fence::mark).unwrap_or_default();
-        let sql = Sql::new(self.connector.connect().await?, &self.schema, &mark);
+        let mut sql = self.open_connection().await?;
         if let Some(fence) = self.fence {
             fence.end_former(&sql).await;
         }
-        let tables = self.prepare(&sql).await.map_err(outage)?;
+        let tables = self.prepare(&mut sql).await.map_err(outage)?;
         Ok(Connection {
             sql,
             tables,
             is_filled: false,
-            devices: Compared::never(),
             relocation: Relocation::default(),
             is_erasure_checked: false,
         })
@@ -111,53 +118,24 @@ impl Server for Database {
         batch: &[Delivery],
     ) -> Result<Receipt, Failure> {
         connection.is_erasure_checked &= !batch.iter().any(erasures::is_erasure);
-        let Connection { sql, tables, .. } = &*connection;
-        let charset = self.charset();
-        let events: Vec<Event<'_>> =
-            (batch.iter().filter(|delivery| ![TEST_KIND, PRESENCE_KIND].contains(&delivery.kind)))
-                .map(|delivery| Event { delivery, key: charset.key(delivery.document.as_str()) })
-                .collect();
-        let locate = self.locate.as_ref().filter(|_| tables.locations == Usage::Written);
-        let bodies = bodies(batch, &charset, locate.is_some());
-        let watched = if let Some(monitor) = &self.monitor {
-            Some((monitor, monitor.begin(sql, &events).await.map_err(outage)?))
-        } else {
-            // The position isn't advanced, because a leader of an earlier release would skip every event below it,
-            // including one that others have overtaken.
-            sql.begin().await?;
-            let keys = [Key::Generation(self.org.as_str()), Key::Position(&self.writer)];
-            positions::lock(sql, &keys).await.map_err(outage)?;
-            None
-        };
-        let left_out = events
-            .iter()
-            .filter(|event| watched.as_ref().is_some_and(|(_, intact)| intact.leaves_out(event)));
-        let left_out: Vec<String> = left_out.map(|event| event.sequence().to_string()).collect();
-        let left_out = format!("{{{}}}", left_out.join(","));
-        let added =
-            sql.execute("write events", &tables.insert_events, &[&bodies, &left_out]).await?;
-        erasures::blank(sql, tables, &self.org, &events).await?;
-        let writer = Writer {
-            sql,
-            org: &self.org,
-            documents: &self.documents,
-            charset: &charset,
-            accepts_repairs: self.monitor.is_none(),
-            has_collection: tables.with_collection.contains(&"documents"),
-            locations: tables.locations,
-            locate,
-        };
-        let written = Written { events: added, documents: writer.write(&events).await? };
-        if let Some((monitor, intact)) = watched {
-            let checkpoint =
-                monitor.advance(sql, intact, &events, written).await.map_err(outage)?;
-            sql.commit().await?;
-            monitor.accept(checkpoint, &events);
-        } else {
-            sql.commit().await?;
+        let copy_failed_at = || self.copy_failed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut may_copy = copy_failed_at().is_none_or(|at| at.elapsed() >= COPY_PAUSE);
+        loop {
+            match Box::pin(self.transact(connection, batch, may_copy)).await {
+                Ok(receipt) => return Ok(receipt),
+                Err(Error::Other(failure)) => return Err(failure),
+                Err(Error::CopyTimeout(failure)) => {
+                    *copy_failed_at() = Some(Instant::now());
+                    return Err(failure);
+                }
+                Err(Error::Copy) => {
+                    *copy_failed_at() = Some(Instant::now());
+                    may_copy = false;
+                    connection.sql = Box::pin(self.open_connection()).await.map_err(outage)?;
+                    connection.sql.has_row_addresses = connection.tables.has_row_addresses();
+                }
+            }
         }
-        let detail = format!("committed; new rows in {}.events: {added}", self.schema);
-        Ok(Receipt::new((batch.len() as u64).saturating_sub(added), detail))
     }
 
     fn checkpoint(&self) -> Option<String> {
@@ -177,17 +155,17 @@ impl Server for Database {
             warnings.extend(warning);
         }
         let charset = self.charset();
-        let Connection { sql, tables, devices, relocation, .. } = connection;
+        let Connection { sql, tables, relocation, .. } = connection;
         if let Some(locator) = self.locator.as_ref().filter(|_| tables.locations == Usage::Written)
         {
             let step = relocation.step(sql, self.org.as_str(), locator, &charset);
             warnings.extend(Box::pin(step).await.map_err(outage)?);
         }
-        if devices.is_due() {
-            *devices = Box::pin(self.devices.check(sql, tables, &charset)).await?;
-        }
-        warnings.extend(devices.warning.clone());
         Ok(warnings)
+    }
+
+    async fn check_devices(&self) -> Option<String> {
+        Box::pin(self.devices.check(self.open_connection(), self.charset())).await
     }
 
     async fn read_back(
@@ -203,7 +181,7 @@ impl Server for Database {
     }
 
     async fn write_devices(&self, connection: &mut Connection) -> Result<(), Failure> {
-        self.devices.write(&connection.sql, &connection.tables, &self.charset()).await
+        self.devices.write(&connection.sql, self.charset()).await
     }
 
     fn storable(&self, document: String) -> String {
@@ -212,15 +190,74 @@ impl Server for Database {
 }
 
 impl Database {
+    async fn open_connection(&self) -> Result<Sql, Failure> {
+        let mark = self.fence.map(Fence::mark).unwrap_or_default();
+        Ok(Sql::new(self.connector.connect().await?, &self.schema, &mark))
+    }
+
+    /// Writes a batch in one transaction. `COMMIT` is never pipelined: it follows the check of every other result.
+    async fn transact(
+        &self,
+        Connection { sql, tables, .. }: &Connection,
+        batch: &[Delivery],
+        may_copy: bool,
+    ) -> Result<Receipt, Error> {
+        let charset = self.charset();
+        let events: Vec<Event<'_>> =
+            (batch.iter().filter(|delivery| ![TEST_KIND, PRESENCE_KIND].contains(&delivery.kind)))
+                .map(|delivery| Event { delivery, key: charset.key(delivery.document.as_str()) })
+                .collect();
+        let watched = if let Some(monitor) = &self.monitor {
+            Some((monitor, monitor.begin(sql, &events).await.map_err(outage)?))
+        } else {
+            // The position isn't advanced, because a leader of an earlier release would skip every event below it,
+            // including one that others have overtaken.
+            sql.begin().await?;
+            let keys = [Key::Generation(self.org.as_str()), Key::Position(&self.writer)];
+            positions::lock(sql, &keys).await.map_err(outage)?;
+            None
+        };
+        let left_out = events
+            .iter()
+            .filter(|event| watched.as_ref().is_some_and(|(_, intact)| intact.leaves_out(event)));
+        let left_out = left_out.map(Event::sequence).collect();
+        let rows = Rows { tables, charset: &charset, batch, left_out };
+        let writer = Writer {
+            sql,
+            org: &self.org,
+            documents: &self.documents,
+            charset: &charset,
+            accepts_repairs: self.monitor.is_none(),
+            has_collection: tables.with_collection.contains(&"documents"),
+            locations: tables.locations,
+            locate: self.locate.as_ref().filter(|_| tables.locations == Usage::Written),
+        };
+        // The gateway loads documents while the server stores events.
+        let (plan, added) = join!(writer.plan(&events), rows.write(sql, may_copy));
+        let plan = plan?;
+        let added = added?;
+        erasures::blank(sql, tables, &self.org, &events).await?;
+        let written = Written { events: added, documents: writer.write(plan).await? };
+        if let Some((monitor, intact)) = watched {
+            let checkpoint =
+                monitor.advance(sql, intact, &events, written).await.map_err(outage)?;
+            sql.commit().await?;
+            monitor.accept(checkpoint, &events);
+        } else {
+            sql.commit().await?;
+        }
+        let detail = format!("committed; new rows in {}.events: {added}", self.schema);
+        Ok(Receipt::new((batch.len() as u64).saturating_sub(added), detail))
+    }
+
     async fn migration_warnings(
         &self,
         connection: &mut Connection,
     ) -> Result<Vec<String>, Failure> {
-        let Connection { sql, tables, is_filled, devices, .. } = connection;
+        let Connection { sql, tables, is_filled, .. } = connection;
         if tables.is_outdated(sql).await? {
             *tables = Box::pin(self.prepare(sql)).await?;
             *is_filled = false;
-            *devices = Compared::never();
         }
         let unchecked = if *is_filled { &[] } else { &tables.with_collection[..] };
         let mut unfilled =
@@ -236,40 +273,20 @@ impl Database {
     }
 
     /// Makes the tables ready.
-    async fn prepare(&self, sql: &Sql) -> Result<Prepared, Failure> {
+    async fn prepare(&self, sql: &mut Sql) -> Result<Prepared, Failure> {
         let catalog = Catalog::read(sql).await?;
         if let Some(monitor) = &self.monitor {
             monitor.admit(catalog.missing_table())?;
         }
         let charset = Arc::new(catalog.charset(sql).await?);
         *self.charset.lock().unwrap_or_else(PoisonError::into_inner) = charset;
-        catalog.prepare(sql, self.wanted).await
+        let tables = catalog.prepare(sql, self.wanted).await?;
+        sql.has_row_addresses = tables.has_row_addresses();
+        self.devices.reset(&tables);
+        Ok(tables)
     }
 
     fn charset(&self) -> Arc<Charset> {
         Arc::clone(&self.charset.lock().unwrap_or_else(PoisonError::into_inner))
     }
-}
-
-/// Returns a batch as a JSON array that the database can store.
-fn bodies(batch: &[Delivery], charset: &Charset, with_locations: bool) -> String {
-    let mut array = String::from("[");
-    for (index, event) in batch.iter().enumerate() {
-        if index > 0 {
-            array.push(',');
-        }
-        array.push_str(&charset.json(&String::from_utf8_lossy(&event.body)));
-        let key = charset.key(event.document.as_str());
-        if key != event.document.as_str() {
-            // `jsonb` keeps the last of two fields with the same name.
-            array.pop();
-            array += &format!(",\"document_id\":{}}}", json!(key));
-        }
-        if with_locations {
-            let fields = json!(Fields::new(&key, event.location)).to_string();
-            array.pop();
-            array.extend([",", fields.trim_start_matches('{')]);
-        }
-    }
-    array + "]"
 }

@@ -6,20 +6,26 @@
 use std::collections::HashMap;
 
 use peat_gateway_state::ids::OrgId;
+use tokio_postgres::Row;
 
+use super::lookups::has_history_index;
 use super::sql::{Sql, column};
 use crate::sinks::{DOCUMENT_GAP_MAX, Failure};
 
 const GAP_MAX: i64 = DOCUMENT_GAP_MAX.cast_signed();
 
-/// Pages by the primary key, because an older table may have no other index. The limit also counts other organizations'
-/// rows, so that each statement is short.
+/// Maximum number of rows per statement.
+const PAGE_ROWS: usize = 2000;
+
 const PAGE: &str = "
-    SELECT sequence, event_id::text, org_id = $1 AND kind IN ('change', 'snapshot', 'tombstone'),
-           app_id::text, document_id::text, document_sequence, kind = 'change',
-           (extract(epoch FROM observed_at) * 1000)::bigint
-    FROM {schema}.events e WHERE (sequence, event_id) > ($2::bigint, $3)
-    ORDER BY e.sequence, e.event_id LIMIT 10000";
+    SELECT sequence, org_id = $1 AND kind IN ('change', 'snapshot', 'tombstone') AND sequence > 0,
+           app_id::text, document_id::text, document_sequence, kind = 'change', (date_part('epoch', observed_at) * 1000)::bigint
+    FROM {schema}.events e WHERE {range} LIMIT {rows}";
+const BY_DOCUMENT: &str = "
+    org_id = $1 AND (app_id, document_id, sequence) > ($2, $3, $4::bigint) ORDER BY e.app_id, e.document_id, e.sequence";
+/// For an older table, which may have only its primary key. The limit also counts other organizations' rows, so that each
+/// statement is short.
+const BY_SEQUENCE: &str = "sequence > $4::bigint ORDER BY e.sequence";
 
 /// What `events` has of each document, by `app_id` and `document_id`.
 pub(super) type Histories = HashMap<(String, String), History>;
@@ -71,28 +77,41 @@ impl History {
 
 /// Reads all of an organization's rows.
 pub(super) async fn read(sql: &Sql, org: &OrgId) -> Result<Histories, Failure> {
+    let range = if has_history_index(sql).await? { BY_DOCUMENT } else { BY_SEQUENCE };
+    let query = PAGE.replace("{range}", range).replace("{rows}", &PAGE_ROWS.to_string());
     let mut histories = Histories::new();
-    // The tombstone with which a repair deletes an extra document has sequence 0, and belongs to no history.
-    let mut sequence = 1_i64;
-    let mut event_id = String::new();
+    let mut app = String::new();
+    let mut key = String::new();
+    let mut sequence = 0_i64;
     loop {
-        let after = sequence.to_string();
-        let page = sql.query("read events", PAGE, &[org.as_str(), &after, &event_id]).await?;
+        let parameters = [org.as_str(), &app, &key, &sequence.to_string()];
+        let page = sql.read("read events", &query, &parameters).await?;
+        let page = whole_sequences(&page)?;
         let Some(last) = page.last() else { return Ok(histories) };
         sequence = column(last, 0)?;
-        event_id = column(last, 1)?;
-        for row in &page {
-            if column(row, 2)? {
+        app = column(last, 2)?;
+        key = column(last, 3)?;
+        for row in page {
+            // The tombstone with which a repair deletes an extra document has sequence 0, and belongs to no history.
+            if column(row, 1)? {
                 let event = Event {
                     sequence: column(row, 0)?,
-                    document_sequence: column(row, 5)?,
-                    is_change: column(row, 6)?,
-                    observed_ms: column(row, 7)?,
+                    document_sequence: column(row, 4)?,
+                    is_change: column(row, 5)?,
+                    observed_ms: column(row, 6)?,
                 };
-                histories.entry((column(row, 3)?, column(row, 4)?)).or_default().add(event);
+                histories.entry((column(row, 2)?, column(row, 3)?)).or_default().add(event);
             }
         }
     }
+}
+
+/// Leaves the last sequence of a full page to the next one, because further rows may have it too.
+fn whole_sequences(page: &[Row]) -> Result<&[Row], Failure> {
+    let Some(last) = page.last().filter(|_| page.len() == PAGE_ROWS) else { return Ok(page) };
+    let sequence: i64 = column(last, 0)?;
+    let end = page.iter().rposition(|row| column::<i64>(row, 0).is_ok_and(|own| own != sequence));
+    Ok(end.map_or(page, |end| &page[..=end]))
 }
 
 #[cfg(test)]

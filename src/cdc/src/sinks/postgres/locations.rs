@@ -25,12 +25,13 @@ pub(super) const COLUMNS: Added = &[
 pub(super) const CONTENT_COLUMNS: [&str; 3] = ["latitude", "longitude", "device_time"];
 /// The expressions that [`read`] expects.
 pub(super) const SELECTION: &str =
-    ", device_id, latitude, longitude, round(extract(epoch FROM device_time) * 1000)::float8";
+    ", device_id, latitude, longitude, round(date_part('epoch', device_time) * 1000)";
 
-/// The limit applies if other sinks write many rows that this one's filter excludes.
+/// Returns the next page of rows without a location. Other sinks may write many that this one's filter excludes.
 const UNLOCATED: &str = "
-    SELECT app_id::text, document_id::text FROM {schema}.documents
-    WHERE org_id = $1 AND device_id IS NULL AND NOT deleted AND content_sequence >= 0 LIMIT 10000";
+    SELECT app_id::text, document_id::text FROM {schema}.documents d
+    WHERE org_id = $1 AND (app_id, document_id) > ($2, $3) AND device_id IS NULL AND NOT deleted AND content_sequence >= 0
+    ORDER BY d.app_id, d.document_id LIMIT 10000";
 
 /// What a sink does with the columns.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,20 +43,20 @@ pub(super) enum Usage {
     Written,
 }
 
-/// The values of the columns, as a statement reads them from JSON.
+/// The values of the columns.
 #[derive(Clone, Serialize)]
 pub(super) struct Fields {
-    device_id: Option<String>,
-    latitude: Option<f64>,
-    longitude: Option<f64>,
-    located_ms: Option<u64>,
+    pub(super) device_id: String,
+    pub(super) latitude: Option<f64>,
+    pub(super) longitude: Option<f64>,
+    pub(super) located_ms: Option<u64>,
 }
 
 impl Fields {
     /// `key` is the document's key as it is stored. `device_id` is never null in a row that has been located.
     pub(super) fn new(key: &str, location: Location) -> Self {
         Self {
-            device_id: Some(device_id(key).to_owned()),
+            device_id: device_id(key).to_owned(),
             latitude: location.position.map(|position| position.latitude),
             longitude: location.position.map(|position| position.longitude),
             located_ms: location.device_time_ms,
@@ -89,16 +90,22 @@ pub(super) async fn unlocated_warning(
     filter: &SinkFilter,
     charset: &Charset,
 ) -> Result<Option<String>, Failure> {
-    for row in sql.query("check the tables", UNLOCATED, &[org.as_str()]).await? {
-        let app = AppId::from_trusted(column::<&str>(&row, 0)?);
-        let key = DocumentKey::from_trusted(charset.original_key(column(&row, 1)?));
-        if filter.has_formation(&app) && filter.has_document(&key) {
-            return Ok(Some(format!(
-                "older rows of {schema}.documents lack their location, so {schema}.locations misses them; run `sink \
-                 verify --repair`",
-                schema = sql.schema
-            )));
+    let mut after = [String::new(), String::new()];
+    loop {
+        let parameters = [org.as_str(), &after[0], &after[1]];
+        let page = sql.read("check the tables", UNLOCATED, &parameters).await?;
+        let Some(last) = page.last() else { return Ok(None) };
+        after = [column(last, 0)?, column(last, 1)?];
+        for row in &page {
+            let app = AppId::from_trusted(column::<&str>(row, 0)?);
+            let key = DocumentKey::from_trusted(charset.original_key(column(row, 1)?));
+            if filter.has_formation(&app) && filter.has_document(&key) {
+                return Ok(Some(format!(
+                    "older rows of {schema}.documents lack their location, so {schema}.locations misses them; run `sink \
+                     verify --repair`",
+                    schema = sql.schema
+                )));
+            }
         }
     }
-    Ok(None)
 }

@@ -32,7 +32,10 @@ const SAMPLES: [(&str, &str); 2] = [
         "(SELECT org_id, collection FROM {schema}.events ORDER BY sequence LIMIT 10000)
          UNION ALL (SELECT org_id, collection FROM {schema}.events ORDER BY sequence DESC LIMIT 10000)",
     ),
-    ("documents", "SELECT org_id, collection FROM {schema}.documents WHERE org_id = $1 LIMIT 200000"),
+    (
+        "documents",
+        "SELECT org_id, collection FROM {schema}.documents WHERE org_id = $1 ORDER BY app_id, document_id LIMIT 200000",
+    ),
 ];
 const COLLECTION: &str = "split_part(document_id, ':', 1)";
 
@@ -85,9 +88,9 @@ pub(super) async fn unfilled_warnings(
     let mut warnings = Vec::new();
     for (table, sample) in SAMPLES.into_iter().filter(|(table, _)| tables.contains(table)) {
         let query = format!(
-            "SELECT EXISTS (SELECT FROM ({sample}) sample WHERE org_id = $1 AND collection IS NULL)"
+            "SELECT FROM ({sample}) sample WHERE org_id = $1 AND collection IS NULL LIMIT 1"
         );
-        if column(&sql.query_one("check the tables", &query, &[org]).await?, 0)? {
+        if !sql.read("check the tables", &query, &[org]).await?.is_empty() {
             let name = format!("{schema}.{table}");
             warnings.push(format!(
                 "older rows of {name} lack their collection, so a query by collection misses them; as its owner, run: \

@@ -19,7 +19,11 @@ mod connection_string;
 #[cfg(feature = "postgres")]
 mod connector;
 #[cfg(feature = "postgres")]
+mod copy;
+#[cfg(feature = "postgres")]
 mod devices;
+#[cfg(feature = "postgres")]
+mod document_rows;
 #[cfg(feature = "postgres")]
 mod documents;
 #[cfg(feature = "postgres")]
@@ -29,11 +33,15 @@ mod errors;
 #[cfg(feature = "postgres")]
 mod event_gaps;
 #[cfg(feature = "postgres")]
+mod events;
+#[cfg(feature = "postgres")]
 mod extensions;
 #[cfg(feature = "postgres")]
 mod fence;
 #[cfg(feature = "postgres")]
 mod locations;
+#[cfg(feature = "postgres")]
+mod lookups;
 #[cfg(feature = "postgres")]
 mod migration;
 #[cfg(feature = "postgres")]

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use futures_util::join;
 use peat_gateway_state::command::RepairFrom;
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::record::EventKind;
 
 use super::checkpoint::{Checkpoint, DocumentWitness, EventWitness, Incomplete, Witnesses};
-use super::documents::Event;
+use super::document_rows::Event;
+use super::lookups::from_document;
 use super::positions::{self, Key};
 use super::sql::Sql;
 use super::takeover::{self, Claim, Past, Remaining, Restored};
@@ -18,8 +20,7 @@ use crate::sinks::{Documents, Failure, Loss, OpenContext};
 /// After counting another gateway's rows, the sink waits this many times as long before it counts again.
 const RECOUNT_DELAY_FACTOR: u32 = 20;
 
-const LOCK_DOCUMENT: &str = "
-    SELECT FROM {schema}.documents WHERE (org_id, app_id, document_id) = ($1, $2, $3) FOR KEY SHARE";
+const LOCK_DOCUMENT: &str = concat!("SELECT", from_document!("$2", "$3"), " FOR KEY SHARE");
 
 /// Watches the tables for one sink in one round.
 pub(super) struct Monitor {
@@ -150,13 +151,21 @@ impl Monitor {
         let anchor = witnesses.anchor.filter(|anchor| {
             events.iter().any(|event| event.names() == (anchor.app.as_str(), anchor.key.as_str()))
         });
-        loop {
-            sql.begin().await?;
-            positions::lock(sql, &[Key::Generation(org)]).await?;
-            if let Some(DocumentWitness { app, key, .. }) = &anchor {
-                sql.execute("lock a document", LOCK_DOCUMENT, &[org, app, key]).await?;
+        let lock_anchor = async || match &anchor {
+            Some(DocumentWitness { app, key, .. }) => {
+                sql.execute("lock a document", LOCK_DOCUMENT, &[org, app, key]).await
             }
-            match self.compare(sql).await? {
+            None => Ok(0),
+        };
+        let generation = [Key::Generation(org)];
+        loop {
+            let (begun, locked, anchored, verdict) = join!(
+                sql.begin(),
+                positions::lock(sql, &generation),
+                lock_anchor(),
+                Box::pin(self.compare(sql))
+            );
+            match begun.and(locked).and(anchored).and(verdict)? {
                 Verdict::Intact(intact) => return Ok(intact),
                 Verdict::Unclaimed => {
                     sql.commit().await?;
@@ -213,12 +222,15 @@ impl Monitor {
         let late = late + i64::from(is_late);
         let mut values = vec![(Key::Position(&self.writer), position)];
         values.extend(is_late.then_some((Key::Late(&self.writer), late)));
-        positions::write(sql, &values).await?;
+        let (advanced, renewed) = join!(
+            positions::write(sql, &values),
+            self.renew_witnesses(sql, &mut checkpoint.witnesses, last, written)
+        );
+        advanced.and(renewed)?;
         // A dead letter that changed nothing must not replace the record of an earlier round.
         if position > 0 || late > 0 {
             checkpoint = Checkpoint { writer: self.writer.clone(), position, late, ..checkpoint };
         }
-        self.renew_witnesses(sql, &mut checkpoint.witnesses, last, written).await?;
         Ok(checkpoint)
     }
 
@@ -265,8 +277,10 @@ impl Monitor {
             Key::Position(&known.writer),
             Key::Late(&known.writer),
         ];
+        let (values, probe) = join!(positions::read(sql, keys), known.witnesses.probe(sql, org));
         let [owner, retired, takeover, generation, position, late, kept_position, kept_late] =
-            positions::read(sql, keys).await?;
+            values?;
+        let probe = probe?;
         if owner != known.lineage || retired != 0 {
             return Ok(Verdict::Unclaimed);
         }
@@ -290,11 +304,12 @@ impl Monitor {
             return self.rolled_back(sql, known, kept_position, is_only_tail).await;
         } else if generation != known.generation {
             let reason = format!("a table in schema {schema} was recreated or has lost rows");
-            let probe = known.witnesses.probe(sql, org).await?;
             let through = known.witnesses.check_events(sql, org, &probe).await?;
             return Ok(Verdict::Lost(reason, RepairFrom::Origin, self.remainder(&known, through)));
-        } else if let Some(Incomplete { table, events_through, needs_decision }) =
-            known.witnesses.incomplete_table(sql, org, &|app, key| self.is_live(app, key)).await?
+        } else if let Some(Incomplete { table, events_through, needs_decision }) = known
+            .witnesses
+            .incomplete_table(sql, org, &probe, &|app, key| self.is_live(app, key))
+            .await?
         {
             let verdict = if needs_decision { Verdict::Doubtful } else { Verdict::Incomplete };
             return Ok(verdict(table, self.remainder(&known, events_through)));

@@ -16,25 +16,10 @@ const PROVENANCE: Added =
     &[("received_from", "text"), ("diverged", "boolean"), ("versions", "jsonb")];
 const IMAGES: Added = &[("op", "text"), ("before", "jsonb"), ("after", "jsonb")];
 
-const EVENTS: &str = "
-    INSERT INTO {schema}.events
-        (sequence, event_id, org_id, app_id, document_id, document_sequence, kind, change_hash, actor_id, observed_at, patches
-         {added})
-    SELECT sequence, event_id, org_id, app_id, document_id, document_sequence, kind, change_hash, actor_id,
-           to_timestamp(timestamp_ms / 1000), patches {added}
-    FROM jsonb_to_recordset($1::jsonb) AS sent (
-        sequence bigint, event_id text, org_id text, app_id text, document_id text, document_sequence bigint, kind text,
-        change_hash text, actor_id text, timestamp_ms float8, patches jsonb,
-        received_from text, diverged boolean, versions jsonb, op text, before jsonb, after jsonb,
-        device_id text, latitude float8, longitude float8, located_ms float8),
-        split_part(document_id, ':', 1) AS collection, to_timestamp(located_ms / 1000) AS device_time
-    WHERE NOT sequence = ANY ($2::bigint[])
-    ON CONFLICT DO NOTHING";
-
 /// What the sink writes to its tables.
 pub(super) struct Prepared {
-    /// The statement that inserts a JSON array of events, except for an array of sequences.
-    pub(super) insert_events: String,
+    /// The columns of `events` that the sink writes besides those of the first release, with their types.
+    pub(super) added_columns: Vec<(&'static str, &'static str)>,
     /// The tables whose column `collection` the sink writes.
     pub(super) with_collection: Vec<&'static str>,
     /// The columns of `events` besides `patches` that can have a document's content, with any payload.
@@ -51,6 +36,11 @@ pub(super) struct Prepared {
 }
 
 impl Prepared {
+    /// See [`Sql::has_row_addresses`].
+    pub(super) fn has_row_addresses(&self) -> bool {
+        self.tables.get("documents").is_some_and(|table| table.has_row_addresses)
+    }
+
     /// Whether someone may have followed a warning's remedy since, or has added or dropped what events don't need.
     pub(super) async fn is_outdated(&self, sql: &Sql) -> Result<bool, Failure> {
         let is_watched = !self.warnings.is_empty() || self.wanted.locations || self.wanted.devices;
@@ -118,10 +108,8 @@ impl Catalog {
         if self.tables.get("events").is_some_and(Table::has_locations) {
             content_columns.extend(locations::CONTENT_COLUMNS);
         }
-        let added: Vec<_> = added.iter().flat_map(|(name, _)| [", ", name]).collect();
-        let insert_events = EVENTS.replace("{added}", &added.concat());
         Ok(Prepared {
-            insert_events,
+            added_columns: added,
             with_collection,
             content_columns,
             locations,

@@ -20,8 +20,8 @@ const PAGE: &str = "
             ORDER BY app_id, document_id ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS bytes_before
         FROM (
             SELECT app_id, document_id, sequence, deleted, content {columns} FROM {schema}.documents
-            WHERE org_id = $1 AND (org_id, app_id, document_id) > ($1, $2, $3)
-            ORDER BY org_id, app_id, document_id LIMIT 1000) next_rows) page
+            WHERE org_id = $1 AND (app_id, document_id) > ($2, $3)
+            ORDER BY app_id, document_id LIMIT 1000) next_rows) page
     WHERE coalesce(bytes_before, 0) < 1048576
     ORDER BY page.app_id, page.document_id";
 
@@ -47,7 +47,7 @@ pub(super) async fn send_all(
     let mut app = String::new();
     let mut key = String::new();
     loop {
-        let page = sql.query("read documents", &query, &[org.as_str(), &app, &key]).await?;
+        let page = sql.read("read documents", &query, &[org.as_str(), &app, &key]).await?;
         if page.is_empty() {
             return Ok(());
         }

@@ -4,13 +4,15 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use peat_gateway_api_types::GeoPosition;
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use serde_json::{Value, json};
 use tokio_postgres::Row;
+use tokio_postgres::types::Type;
 
-use super::documents::blocking;
+use super::document_rows::blocking;
+use super::lookups::Keys;
 use super::positions::{self, Key};
-use super::sql::{Sql, column};
+use super::sql::{Parameter, Sql, column};
 use super::text::Charset;
 use super::{locations, read_back};
 use crate::location::{Locator, PositionRules};
@@ -23,8 +25,15 @@ const MIXED: i64 = -1;
 
 const MOVE: &str = "
     UPDATE {schema}.documents kept SET latitude = sent.latitude, longitude = sent.longitude
-    FROM json_to_recordset($2::json) AS sent (app_id text, document_id text, latitude float8, longitude float8)
-    WHERE (kept.org_id, kept.app_id, kept.document_id) = ($1, sent.app_id, sent.document_id)";
+    FROM unnest((SELECT $2), (SELECT $3), (SELECT $4), (SELECT $5)) AS sent (app_id, document_id, latitude, longitude),
+    {found}";
+
+/// A row's new position.
+struct Correction<'r> {
+    app: &'r str,
+    key: &'r str,
+    position: Option<GeoPosition>,
+}
 
 /// How far one connection has got through an organization's rows.
 #[derive(Default)]
@@ -65,7 +74,7 @@ impl Relocation {
             for row in &page {
                 moved.extend(correction(row, &rules, charset)?);
             }
-            sql.execute("update locations", MOVE, &[org, &json!(moved).to_string()]).await?;
+            write(sql, org, &moved).await?;
             let progress = if page.is_empty() { token } else { MIXED };
             positions::write(sql, &[(Key::Rules(org), progress)]).await?;
             sql.commit().await?;
@@ -77,12 +86,21 @@ impl Relocation {
     }
 }
 
+async fn write(sql: &Sql, org: &str, moved: &[Correction<'_>]) -> Result<(), Failure> {
+    let latitudes = Vec::from_iter(moved.iter().map(|row| Some(row.position?.latitude)));
+    let longitudes = Vec::from_iter(moved.iter().map(|row| Some(row.position?.longitude)));
+    let others: [Parameter<'_>; 2] =
+        [(&latitudes, Type::FLOAT8_ARRAY), (&longitudes, Type::FLOAT8_ARRAY)];
+    let keys = Keys::from_iter(moved.iter().map(|row| (row.app, row.key)));
+    keys.update(sql, "update locations", MOVE, org, &others).await.map(drop)
+}
+
 /// Returns a row's new position, if it has been located and the rules give another.
-fn correction(
-    row: &Row,
+fn correction<'r>(
+    row: &'r Row,
     rules: &PositionRules,
     charset: &Charset,
-) -> Result<Option<Value>, Failure> {
+) -> Result<Option<Correction<'r>>, Failure> {
     let app: &str = column(row, 0)?;
     let key: &str = column(row, 1)?;
     let content: Option<&str> = column(row, 2)?;
@@ -91,12 +109,5 @@ fn correction(
     };
     let original = DocumentKey::from_trusted(charset.original_key(key));
     let position = rules.position(&AppId::from_trusted(app), &original, content.as_bytes());
-    Ok((position != stored.position).then(|| {
-        json!({
-            "app_id": app,
-            "document_id": key,
-            "latitude": position.map(|at| at.latitude),
-            "longitude": position.map(|at| at.longitude),
-        })
-    }))
+    Ok((position != stored.position).then_some(Correction { app, key, position }))
 }

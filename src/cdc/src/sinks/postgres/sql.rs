@@ -1,9 +1,15 @@
 //! Runs statements in the sink's schema, and classifies their errors.
 //!
-//! Statements are unnamed and settings are local to a transaction, so a pooler such as PgBouncer may run each
-//! transaction on a different server connection.
+//! No statement or setting outlives its transaction, so a pooler such as PgBouncer may run each transaction on a
+//! different server connection.
+//!
+//! A statement is sent when its future is first polled, so `join!` pipelines statements in the order of its arguments.
+//! Check the results in that order: after an error, the later statements report only that the transaction is aborted.
 
-use futures_util::{FutureExt, TryFutureExt};
+use std::pin::pin;
+
+use bytes::Bytes;
+use futures_util::{FutureExt, SinkExt, TryFutureExt, join};
 use tokio_postgres::error::DbError;
 use tokio_postgres::types::{FromSql, ToSql, Type};
 use tokio_postgres::{Error, Row};
@@ -15,15 +21,25 @@ use crate::sinks::{Failure, FailureClass};
 
 /// Begins a transaction. A stalled writer that no successor ends must not hold its locks indefinitely, and an acknowledged batch
 /// must be durable even if the server defaults to asynchronous commit.
+///
+/// Without sorting, `ORDER BY` selects an index (see [`super::lookups`]). A plan that still has to sort then seems costly
+/// enough to compile, so compilation is turned off too. Postgres 12 has no incremental sort.
 const BEGIN: &str = "
     BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL idle_in_transaction_session_timeout = '60s';
     SET LOCAL statement_timeout = '14s';
-    SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
+    SET LOCAL enable_sort = off;
+    SET LOCAL jit = off;
+    SELECT CASE WHEN current_setting('enable_incremental_sort', true) = 'on'
+                THEN set_config('enable_incremental_sort', 'off', true) END,
+           CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', true) END";
+
+/// A statement's parameter, with its type.
+pub(super) type Parameter<'p> = (&'p (dyn ToSql + Sync), Type);
 
 /// A connection for one schema. Dropping it rolls back its transaction.
 ///
-/// In a statement, `{schema}` stands for the schema. All parameters are text. `attempt` completes "could not …".
+/// In a statement, `{schema}` stands for the schema. Parameters are text unless they are typed. `attempt` completes "could not …".
 pub(super) struct Sql {
     link: Link,
     /// The statements that begin a transaction.
@@ -32,6 +48,8 @@ pub(super) struct Sql {
     pub(super) schema: String,
     /// The schema's name as a quoted identifier.
     pub(super) quoted: String,
+    /// Whether the sink can read the physical addresses of the rows of `documents`.
+    pub(super) has_row_addresses: bool,
 }
 
 impl Sql {
@@ -42,6 +60,7 @@ impl Sql {
             begin: format!("{BEGIN}; {mark}"),
             schema: schema.to_owned(),
             quoted: format!("\"{}\"", schema.replace('"', "\"\"")),
+            has_row_addresses: false,
         }
     }
 
@@ -73,9 +92,18 @@ impl Sql {
         statement: &str,
         parameters: &[&str],
     ) -> Result<u64, Failure> {
+        self.execute_typed(attempt, statement, &typed(parameters)).await
+    }
+
+    /// Like [`Sql::execute`], with parameters of any type.
+    pub(super) async fn execute_typed(
+        &self,
+        attempt: &str,
+        statement: &str,
+        parameters: &[Parameter<'_>],
+    ) -> Result<u64, Failure> {
         let statement = statement.replace("{schema}", &self.quoted);
-        let parameters = typed(parameters);
-        let response = self.link.client.execute_typed(&statement, &parameters);
+        let response = self.link.client.execute_typed(&statement, parameters);
         with_timeout(response.map_err(|error| self.failure(attempt, &error))).await
     }
 
@@ -86,10 +114,51 @@ impl Sql {
         statement: &str,
         parameters: &[&str],
     ) -> Result<Vec<Row>, Failure> {
+        self.query_typed(attempt, statement, &typed(parameters)).await
+    }
+
+    /// Like [`Sql::query`], with parameters of any type.
+    pub(super) async fn query_typed(
+        &self,
+        attempt: &str,
+        statement: &str,
+        parameters: &[Parameter<'_>],
+    ) -> Result<Vec<Row>, Failure> {
         let statement = statement.replace("{schema}", &self.quoted);
-        let parameters = typed(parameters);
-        let response = self.link.client.query_typed(&statement, &parameters);
+        let response = self.link.client.query_typed(&statement, parameters);
         with_timeout(response.map_err(|error| self.failure(attempt, &error))).await
+    }
+
+    /// Like [`Sql::query`] in a transaction of its own, for a statement that changes nothing.
+    pub(super) async fn read(
+        &self,
+        attempt: &str,
+        statement: &str,
+        parameters: &[&str],
+    ) -> Result<Vec<Row>, Failure> {
+        let (begun, rows, ended) =
+            join!(self.begin(), self.query(attempt, statement, parameters), self.commit());
+        let rows = begun.and(rows)?;
+        ended.map(|()| rows)
+    }
+
+    /// Runs `COPY … FROM STDIN` in the open transaction, and returns the number of rows. The outer error is a timeout.
+    ///
+    /// The connection is unusable after an error: if the server rejects the statement itself, the library receives one
+    /// response more than it expects.
+    pub(super) async fn copy(
+        &self,
+        statement: &str,
+        data: Bytes,
+    ) -> Result<Result<u64, Error>, Failure> {
+        let statement = statement.replace("{schema}", &self.quoted);
+        let copying = async {
+            // The library prepares a named statement, and closes it before this call returns.
+            let mut sink = pin!(self.link.client.copy_in(&statement).await?);
+            sink.feed(data).await?;
+            sink.finish().await
+        };
+        with_timeout(copying.map(Ok)).await
     }
 
     /// Runs a statement that returns exactly one row.
@@ -147,7 +216,7 @@ pub(super) fn outage(failure: Failure) -> Failure {
     Failure { class: FailureClass::Down, ..failure }.ambiguous(false)
 }
 
-fn typed<'p>(parameters: &'p [&'p str]) -> Vec<(&'p (dyn ToSql + Sync), Type)> {
+fn typed<'p>(parameters: &'p [&'p str]) -> Vec<Parameter<'p>> {
     parameters.iter().map(|text| (text as &(dyn ToSql + Sync), Type::TEXT)).collect()
 }
 

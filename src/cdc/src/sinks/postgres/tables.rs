@@ -41,7 +41,8 @@ const COLUMNS: &str = "
            has_any_column_privilege(attrelid, 'SELECT') AND has_any_column_privilege(attrelid, 'INSERT')
                AND (relname = 'events' OR has_any_column_privilege(attrelid, 'UPDATE'))
                AND (relname <> 'devices' OR has_table_privilege(attrelid, 'DELETE')),
-           CASE WHEN attgenerated = '' THEN format_type(atttypid, NULL) END, pg_has_role(relowner, 'USAGE')
+           CASE WHEN attgenerated = '' THEN format_type(atttypid, NULL) END, pg_has_role(relowner, 'USAGE'),
+           relkind IN ('r', 'p') AND has_table_privilege(attrelid, 'SELECT')
     FROM pg_attribute JOIN pg_class ON pg_class.oid = attrelid JOIN pg_namespace ON pg_namespace.oid = relnamespace
     WHERE nspname = $1 AND relname IN ('events', 'documents', 'positions', 'devices', 'locations', 'tracks')
       AND attnum > 0 AND NOT attisdropped";
@@ -81,6 +82,8 @@ pub(super) struct Table {
     pub(super) plain_types: BTreeMap<String, String>,
     pub(super) is_granted: bool,
     pub(super) is_owned: bool,
+    /// Whether the user can read `ctid`, which a view lacks and a grant on columns doesn't cover.
+    pub(super) has_row_addresses: bool,
 }
 
 impl Table {
@@ -109,6 +112,7 @@ impl Catalog {
                 table.plain_types.insert(column(&row, 1)?, kind);
             }
             table.is_owned = column(&row, 5)?;
+            table.has_row_addresses = column(&row, 6)?;
         }
         Ok(Self {
             user: column(&session, 0)?,

@@ -47,7 +47,8 @@ CREATE TABLE IF NOT EXISTS {schema}.documents (
     longitude        double precision,
     device_time      timestamptz,
     PRIMARY KEY (org_id, app_id, document_id)
-);
+    -- With room in its page, an update of a row doesn't touch the indexes.
+) WITH (fillfactor = 80);
 
 CREATE TABLE IF NOT EXISTS {schema}.positions (
     writer   text   PRIMARY KEY,

@@ -10,7 +10,9 @@
 //! sink continues from its cursor. A repair by snapshots would replace the changes that devices have brought since.
 
 use peat_gateway_state::record::raised_at_least;
+use tokio_postgres::types::Type;
 
+use super::lookups::Keys;
 use super::positions::{self, Key};
 use super::sql::{Sql, column};
 use crate::lineage::Ancestry;
@@ -20,26 +22,23 @@ use crate::sinks::Failure;
 pub(super) const AFTER_RESTORE: i64 = -1;
 
 const HISTORY: &str = "
-    SELECT EXISTS (SELECT FROM {schema}.documents WHERE org_id = $1),
+    SELECT EXISTS (SELECT FROM (SELECT FROM {schema}.documents WHERE org_id = $1 ORDER BY app_id, document_id LIMIT 1) own),
            EXISTS (SELECT FROM {schema}.positions WHERE split_part(writer, '/', 1) = split_part($2, '/', 1)),
            EXISTS (SELECT FROM {schema}.positions WHERE sequence > 0)";
 
-/// Lowers the sequences of one page to `$4`, and returns its last key. One statement for a large table would time out.
+/// Returns the next page of rows, and whether each is above `$4`. One transaction for a large table would time out.
+const PAGE: &str = "
+    SELECT app_id::text, document_id::text, content_sequence > $4::bigint FROM {schema}.documents d
+    WHERE org_id = $1 AND (app_id, document_id) > ($2, $3) ORDER BY d.app_id, d.document_id LIMIT 5000";
+
 const MARK: &str = "
-    WITH page AS (
-        SELECT org_id, app_id, document_id FROM {schema}.documents
-        WHERE org_id = $1 AND (org_id, app_id, document_id) > ($1, $2, $3)
-        ORDER BY org_id, app_id, document_id LIMIT 5000
-    ), marked AS (
-        UPDATE {schema}.documents kept SET content_sequence = $4::bigint FROM page
-        WHERE (kept.org_id, kept.app_id, kept.document_id) = (page.org_id, page.app_id, page.document_id)
-          AND content_sequence > $4::bigint)
-    SELECT app_id::text, document_id::text FROM page ORDER BY page.app_id DESC, page.document_id DESC LIMIT 1";
+    UPDATE {schema}.documents kept SET content_sequence = $4
+    FROM unnest((SELECT $2), (SELECT $3)) AS sent (app_id, document_id), {found} AND found.content_sequence > $4";
 
 const COUNT: &str = "
     SELECT count(*) FILTER (WHERE content_sequence < 0),
            count(*) FILTER (WHERE content_sequence > $2::bigint AND content_sequence <= $3::bigint)
-    FROM {schema}.documents WHERE org_id = $1 AND NOT deleted";
+    FROM (SELECT content_sequence FROM {schema}.documents WHERE org_id = $1 AND NOT deleted ORDER BY app_id, document_id) own";
 
 /// A restored organization's [`Ancestry`], in the terms of the tables.
 #[derive(Clone, Copy, Default)]
@@ -155,12 +154,9 @@ impl Claim<'_> {
                 0 => self.past == Past::OtherLineage,
                 _ => owner == restored.parent || family == restored.family,
             });
-            let ceiling = related.map_or(-1, |restored| restored.ceiling).to_string();
-            let page = sql
-                .query("mark another gateway's rows", MARK, &[org, &app, &key, &ceiling])
-                .await?;
-            if let Some(last) = page.first() {
-                after = Some((column(last, 0)?, column(last, 1)?));
+            let ceiling = related.map_or(-1, |restored| restored.ceiling);
+            if let Some(last) = self.mark_page(sql, &app, &key, ceiling).await? {
+                after = Some(last);
             } else {
                 let mut values = vec![(Key::Lineage(org), lineage), own_family];
                 if related.is_none() {
@@ -174,6 +170,27 @@ impl Claim<'_> {
             }
             sql.commit().await?;
         }
+    }
+
+    /// Lowers the sequences in the page after a key to `ceiling`, and returns its last key.
+    async fn mark_page(
+        &self,
+        sql: &Sql,
+        app: &str,
+        key: &str,
+        ceiling: i64,
+    ) -> Result<Option<(String, String)>, Failure> {
+        let attempt = "mark another gateway's rows";
+        let page = sql.query(attempt, PAGE, &[self.org, app, key, &ceiling.to_string()]).await?;
+        let mut above = Vec::new();
+        for row in &page {
+            if column(row, 2)? {
+                above.push((column(row, 0)?, column(row, 1)?));
+            }
+        }
+        let keys = Keys::from_iter(above);
+        keys.update(sql, attempt, MARK, self.org, &[(&ceiling, Type::INT8)]).await?;
+        page.last().map(|last| Ok((column(last, 0)?, column(last, 1)?))).transpose()
     }
 
     /// Decides whose rows a schema without a recorded lineage has. Either an earlier release wrote them, or `positions`
