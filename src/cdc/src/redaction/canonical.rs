@@ -4,6 +4,7 @@
 //! string escapes. Unlike in RFC 8785, numbers keep all their digits. Consumers store hashes of this form, so it
 //! must never change.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::tree::{Children, Node, separate};
@@ -32,25 +33,44 @@ fn write(node: &Node<'_>, out: &mut String) {
         }
         Children::Object(members) => {
             let mut sorted = BTreeMap::new();
-            sorted.extend(members.iter().map(|member| (&*member.key, &member.value)));
+            sorted.extend(members.iter().map(|member| (&*member.key, member)));
             out.push('{');
-            for (key, value) in sorted {
+            for (key, member) in sorted {
                 separate(out);
-                out.push_str(&quoted(key));
+                out.push_str(&quoted(member.text, key));
                 out.push(':');
-                write(value, out);
+                write(&member.value, out);
             }
             out.push('}');
         }
         Children::None => {
-            let text = node.string().map(|text| quoted(&text)).or_else(|| number(node.text));
+            let text = match node.string() {
+                Some(content) => Some(quoted(node.text, &content)),
+                None => plain_number(node.text)
+                    .map(Cow::from)
+                    .or_else(|| number(node.text).map(Cow::from)),
+            };
             out.push_str(text.as_deref().unwrap_or(node.text));
         }
     }
 }
 
-fn quoted(text: &str) -> String {
-    serde_json::to_string(text).expect("strings always serialize")
+/// Returns a string, given as it was written and decoded.
+fn quoted<'t>(written: &'t str, content: &str) -> Cow<'t, str> {
+    if !written.contains('\\') {
+        return written.into();
+    }
+    serde_json::to_string(content).expect("strings always serialize").into()
+}
+
+/// Does the work of [`number`] without allocating, for a short number that has no exponent and isn't zero.
+fn plain_number(text: &str) -> Option<&str> {
+    let is_plain = text.len() <= PADDING_ZEROS_MAX
+        && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'-' | b'.'))
+        && text.bytes().any(|byte| matches!(byte, b'1'..=b'9'));
+    let has_fraction = text.contains('.');
+    is_plain
+        .then(|| if has_fraction { text.trim_end_matches('0').trim_end_matches('.') } else { text })
 }
 
 /// Returns a number in plain decimal notation without redundant zeros. Returns `None` for other values, and if the
@@ -83,4 +103,18 @@ fn number(text: &str) -> Option<String> {
         let (whole, fraction) = digits.split_at(digits.len() - shift);
         format!("{sign}{whole}.{fraction}")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn the_shortcut_for_plain_numbers_changes_no_result(text in r"-?(0|[19][019]{0,35})(\.[001]{1,36})?") {
+            if let Some(plain) = plain_number(&text) {
+                assert_eq!(Some(plain), number(&text).as_deref());
+            }
+        }
+    }
 }

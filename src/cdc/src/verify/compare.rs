@@ -4,7 +4,7 @@
 //! the documents. If that cursor covers a document's latest event, the destination had acknowledged the event
 //! before it was read, and has received no newer one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -19,7 +19,7 @@ use super::replicas::{self, Replica, State};
 use super::{DocumentId, Error};
 use crate::dead_letters::overtaking::is_overtaken;
 use crate::erasures::{DeliveryHistory, Erased, Reach};
-use crate::snapshot;
+use crate::snapshot::Snapshots;
 
 /// Number of head records read per scan.
 const SCAN_DOCUMENTS_MAX: usize = 1000;
@@ -70,8 +70,17 @@ impl Verification {
         let _stop_on_drop = stop.clone().drop_guard();
         let verdicts = self.read(move |this, view| {
             let now = this.delivered(view)?;
-            let mut pass =
-                Pass { job: this, view, before, now, replicas, stop, verdicts: Vec::new() };
+            let snapshots = Snapshots::in_key_order(view, &this.sink.org_id)?;
+            let mut pass = Pass {
+                job: this,
+                view,
+                snapshots,
+                before,
+                now,
+                replicas,
+                stop,
+                verdicts: Vec::new(),
+            };
             match only {
                 Some(only) => only.iter().try_for_each(|id| pass.look_up(id.clone()))?,
                 None => pass.scan(&formations)?,
@@ -127,12 +136,13 @@ impl Verification {
 struct Pass<'p> {
     job: &'p Verification,
     view: &'p dyn Reader,
+    snapshots: Snapshots<'p>,
     /// The progress before the destination was read.
     before: Delivered,
     /// The progress in `view`.
     now: Delivered,
     /// The destination's documents that haven't been compared yet.
-    replicas: BTreeMap<DocumentId, Replica>,
+    replicas: HashMap<DocumentId, Replica>,
     stop: CancellationToken,
     verdicts: Vec<(DocumentId, Verdict)>,
 }
@@ -237,10 +247,8 @@ impl Pass<'_> {
         let State::Content(found) = replica.state else {
             return Ok(replica.has_latest_change(head));
         };
-        let Verification { sink, opened, .. } = self.job;
-        let Some(snapshot) = snapshot::document(self.view, &sink.org_id, app, key)? else {
-            return Ok(false);
-        };
+        let opened = &self.job.opened;
+        let snapshot = self.snapshots.of(app, key, head)?;
         let expected = opened.renderer.prepare(&snapshot).event;
         if replica.location.is_some_and(|found| found != opened.renderer.location(&expected)) {
             return Ok(false);

@@ -1,6 +1,6 @@
 //! Reads a destination into one small record per document.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use peat_gateway_crypto::sha256;
 use peat_gateway_state::ids::AppId;
@@ -14,8 +14,9 @@ use crate::sinks::{
     TEST_KIND,
 };
 
-/// Number of items that the destination reads ahead of hashing before it waits.
-const ITEMS_AHEAD: usize = 32;
+/// Number of items that the destination reads ahead of hashing before it waits. They are taken together, because waking
+/// the reader costs more than hashing an item.
+const ITEMS_AHEAD: usize = 64;
 
 /// The SHA-256 of a document's canonical JSON.
 pub(super) type Digest = [u8; 32];
@@ -56,18 +57,21 @@ pub(super) async fn read(
     destination: &dyn Destination,
     formations: &[AppId],
     is_wanted: impl Fn(&DocumentId) -> bool + Send + 'static,
-) -> Result<BTreeMap<DocumentId, Replica>, Error> {
+) -> Result<HashMap<DocumentId, Replica>, Error> {
     let (found, mut items) = mpsc::channel(ITEMS_AHEAD);
     let reading = destination.read_back(formations, found).ok_or(Error::WriteOnly)?;
     let hashing = tokio::task::spawn_blocking(move || {
-        let mut replicas = BTreeMap::new();
-        while let Some(Stored { app, document, content }) = items.blocking_recv() {
-            let id = (app, document);
-            if is_wanted(&id)
-                && let Some(next) = Replica::of(&content)
-            {
-                let earlier = replicas.remove(&id);
-                replicas.insert(id, next.after(earlier));
+        let mut replicas = HashMap::new();
+        let mut taken = Vec::new();
+        while items.blocking_recv_many(&mut taken, ITEMS_AHEAD) > 0 {
+            for Stored { app, document, content } in taken.drain(..) {
+                let id = (app, document);
+                if is_wanted(&id)
+                    && let Some(next) = Replica::of(&content)
+                {
+                    let earlier = replicas.remove(&id);
+                    replicas.insert(id, next.after(earlier));
+                }
             }
         }
         replicas
