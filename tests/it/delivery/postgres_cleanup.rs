@@ -157,10 +157,15 @@ fn the_newest_rows_are_restored_only_if_an_operator_says_that_they_were_lost() {
         psql(&url, "DELETE FROM peat.events WHERE collection = 'people'");
         fixture.write(3, 2);
         fixture.wait_cursor(id, 10, 0).await;
-        let events = "SELECT count(*) FROM peat.events";
+        let events = "SELECT count(*) FROM peat.events WHERE org_id = 'acme'";
         assert_eq!((psql(&url, events).as_str(), repairs(&fixture, id).await), ("6\n", 0));
 
-        psql(&url, "DELETE FROM peat.events WHERE sequence > 8");
+        // Other organizations' rows must not end the search for the newest event that is left.
+        psql(
+            &url,
+            "INSERT INTO peat.events SELECT 9, n, 'large', 'app', 'a:1', n, 'change', '', '', now() FROM generate_series(1, 100001) n;
+             DELETE FROM peat.events WHERE sequence > 8 AND org_id = 'acme'",
+        );
         fixture
             .until(id, "status", |status| {
                 status["reason"].to_string().contains("deleted on purpose")

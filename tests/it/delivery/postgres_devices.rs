@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::consumer::{start_devices, wait_content, wait_delivered, write};
-use super::postgres_tables::{psql, url};
+use super::postgres_tables::{psql, tables, url};
 use super::verify::{assert_results, verify};
 use super::{Fixture, TIMEOUT, run_in_bursts};
 use crate::support::deliveries::text;
@@ -230,5 +230,27 @@ fn devices_follow_the_filter_and_redaction_and_the_table_repairs_itself_or_warns
         wait_rows(&url, rows, "\n").await;
         let warned = fixture.sink(&format!("update {north} --devices --fail-on-warning")).failed(4);
         assert!(warned.contains("exposes the devices"), "{warned}");
+    });
+}
+
+#[test]
+fn events_do_not_wait_for_a_comparison_of_the_devices() {
+    run_in_bursts(1, async |fixture| {
+        let Some(postgres) = Server::prepare(Kind::Postgres).started("fsync=off").await else {
+            return;
+        };
+        let url = url("postgres", postgres.port, "postgres");
+        let stall = "CREATE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(600); END';
+                     CREATE TRIGGER stall BEFORE INSERT ON peat.devices EXECUTE FUNCTION stall()";
+        psql(&url, &format!("{} {stall}", tables("peat")));
+        label(&fixture, "field", &[("truck-1", json!({}))]).await;
+        let sink = fixture.create_with(&format!("--postgres {url} --devices"));
+        let stalled = "FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+        wait_rows(&url, &format!("SELECT count(*) {stalled}"), "1\n").await;
+        let comparison = || psql(&url, &format!("SELECT pid, xact_start {stalled}"));
+        let before = comparison();
+        fixture.write(3, 1);
+        fixture.wait_cursor(&sink, 3, 0).await;
+        assert_eq!(comparison(), before);
     });
 }

@@ -232,3 +232,25 @@ fn the_last_releases_tables_grants_and_sinks_work_unchanged_until_someone_asks_f
         );
     });
 }
+
+#[test]
+fn rows_outside_the_filter_do_not_hide_one_that_lacks_its_location() {
+    run_in_bursts(1, async |fixture| {
+        let Some(postgres) = Server::prepare(Kind::Postgres).started("fsync=off").await else {
+            return;
+        };
+        let url = url("postgres", postgres.port, "postgres");
+        let sink = fixture.create_with(&format!("--postgres {url} --collection sensors"));
+        fixture.write(1, 1);
+        fixture.wait_cursor(&sink, 1, 0).await;
+        fixture.pause(&sink).await;
+        psql(
+            &url,
+            "INSERT INTO peat.documents
+             SELECT 'acme', 'field', 'orders:' || n, 1, '', 1, now(), false, '{}', 'orders' FROM generate_series(1, 10001) n;
+             UPDATE peat.documents SET device_id = NULL WHERE collection = 'sensors'",
+        );
+        fixture.sink(&format!("resume {sink}")).json();
+        wait_warning(&fixture, &sink, "lack their location").await;
+    });
+}

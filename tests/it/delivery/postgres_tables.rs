@@ -57,15 +57,15 @@ pub(super) async fn wait_journal(fixture: &Fixture, sink: &str, events: u64) {
     fixture.until(sink, "cursor", |cursor| cursor["head"] == events).await;
 }
 
-struct PgBouncer {
-    port: u16,
+pub(super) struct PgBouncer {
+    pub(super) port: u16,
     child: Child,
     _directory: tempfile::TempDir,
 }
 
 impl PgBouncer {
     /// Starts a pooler that discards all session state after every transaction.
-    async fn start(postgres: &Server) -> Option<Self> {
+    pub(super) async fn start(postgres: &Server) -> Option<Self> {
         let directory = tempfile::tempdir().expect("a directory");
         let port = ports::free();
         let settings = "server_reset_query = DISCARD ALL\nserver_reset_query_always = 1\n";
