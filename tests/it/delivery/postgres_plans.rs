@@ -83,7 +83,7 @@ fn rows_read(node: &Value) -> f64 {
 /// Whether a node reads more than the organization's rows, or a whole formation or table in order to find keys.
 fn is_wasteful(node: &Value) -> bool {
     // A comparison of the devices needs all of the organization's rows.
-    let has_no_key = node["Node Type"] == "Seq Scan" && node["Relation Name"] != "devices"
+    let has_no_key = (node["Node Type"] == "Seq Scan" && node["Relation Name"] != "devices")
         || node["Index Name"].as_str().is_some_and(|name| name.ends_with("by_collection"));
     rows_read(node) > if has_no_key { SMALL_TABLE_ROWS } else { ROWS_READ_MAX }
 }
