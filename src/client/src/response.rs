@@ -117,6 +117,16 @@ impl<T: DeserializeOwned> Response<Vec<T>> {
 }
 
 impl Content {
+    /// Returns the parameter that selects the next page; `None` on the last page.
+    pub(crate) fn next_position(&self) -> Result<Option<(&'static str, String)>, Error> {
+        let mut names = ["cursor", "after", "before"].into_iter();
+        let position = names.find_map(|name| Some((name, self.next_parameter(name)?)));
+        if position.is_none() && self.next.is_some() {
+            return Err(unexpected(&self.url, "the link to the next page has no known position"));
+        }
+        Ok(position)
+    }
+
     pub(crate) fn next_parameter(&self, name: &str) -> Option<String> {
         let next = self.url.join(self.next.as_deref()?).ok()?;
         next.query_pairs().find(|(found, _)| found == name).map(|(_, value)| value.into_owned())

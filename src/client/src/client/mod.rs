@@ -105,9 +105,8 @@ impl Client {
         self.send(request).await?.decode()
     }
 
-    /// Fetches every page of a list that is paged by `cursor`, and returns all items as one response. The audit log,
-    /// the journal, dead letters and document changes are paged by position, and can be too long to hold in memory:
-    /// follow [`Response::next_parameter`] for those.
+    /// Fetches every page of a list, and returns all items as one response. The audit log, the journal and document
+    /// changes can be too long to hold in memory: follow [`Response::next_parameter`] for those.
     ///
     /// # Errors
     /// See [`Error`].
@@ -116,17 +115,17 @@ impl Client {
         let mut page = request.clone();
         loop {
             let content = self.send_parts(page.parts).await?;
-            let cursor = content.next_parameter("cursor");
+            let position = content.next_position()?;
             let Value::Array(found) = content.json else {
                 return Err(unexpected(&content.url, "expected a list"));
             };
             items.extend(found);
-            let Some(cursor) = cursor else {
+            let Some(position) = position else {
                 let json = Value::Array(items);
                 let bytes = json.to_string().into_bytes();
                 return Ok(Response::new(Content { json, bytes, ..content }));
             };
-            page = request.clone().query(&[("cursor", cursor)]);
+            page = request.clone().query(&[position]);
         }
     }
 

@@ -213,6 +213,16 @@ async fn a_list_follows_every_link_and_keeps_the_query() {
 }
 
 #[tokio::test]
+async fn a_list_is_whole_or_fails_however_its_pages_are_linked() {
+    for (position, is_known) in [("after", true), ("before", true), ("offset", false)] {
+        let first = format!("200 OK\nlink: </letters?{position}=2>; rel=\"next\"\n\n[1, 2]");
+        let server = Server::start(vec![&*first.leak(), "200 OK\n\n[3]"].leak()).await;
+        let all = client(&[&server.url], 0).list(requests::list_letters("acme", "hook")).await;
+        assert_eq!(all.ok().map(|all| all.json().clone()), is_known.then(|| json!([1, 2, 3])));
+    }
+}
+
+#[tokio::test]
 async fn ids_and_reasons_are_escaped_and_a_base_path_is_kept() {
     let server = Server::start(&["200 OK\n\n{}"]).await;
     let client = Client::builder([format!("{}/gateway/", server.url)])
