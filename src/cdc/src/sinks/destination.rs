@@ -70,6 +70,12 @@ impl Delivery {
         self.is_dead_letter && self.unjournaled.is_some()
     }
 
+    /// Whether the event follows the journal's order, so that its age is the sink's latency. A copy with images is such
+    /// an event, whose images were rebuilt. Any other copy is a snapshot.
+    pub(crate) fn is_from_journal(&self) -> bool {
+        !self.is_dead_letter && self.unjournaled.as_ref().is_none_or(|copy| copy.images.is_some())
+    }
+
     /// Whether the event is a dead letter that is being retried.
     pub(crate) fn is_retried_dead_letter(&self) -> bool {
         self.is_dead_letter && self.unjournaled.is_none()

@@ -415,7 +415,7 @@ impl<J: Journal> Worker<J> {
         let latency = self.metrics.latency.local();
         let now_ms = unix_ms();
         for delivery in &batch {
-            if !delivery.is_dead_letter && delivery.unjournaled.is_none() {
+            if delivery.is_from_journal() {
                 latency.observe(age_seconds(delivery.observed_at, now_ms));
             }
             match (delivery.is_backfill(), delivery.is_dead_letter) {
