@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::support::{cluster::command, exclusive};
+use super::support::{cluster::command, exclusive, sink_servers::with_servers};
 
 /// The rows that a run with default options produces.
 const ROWS: [&str; 17] = [
@@ -121,6 +121,19 @@ fn a_quick_benchmark_of_the_inventory_times_every_list() {
     assert!(rows.iter().all(|row| row["ours"].as_f64().is_some_and(|ms| ms > 0.0)), "{rows:?}");
 }
 
+/// The suite itself fails if a listing, an export or a sink lacks an item.
+#[test]
+fn a_quick_benchmark_of_scaling_times_reads_and_jobs_at_both_sizes() {
+    let _exclusive = exclusive();
+    let rows = rows_of(with_servers(), "scaling", &[]);
+    for name in
+        ["documents/list", "ui/trail", "postgres/verify", "dead-letters/list", "formations/move"]
+    {
+        assert!(rows.iter().any(|row| row["name"] == format!("scaling/{name}")), "{name}");
+    }
+    assert!(rows.iter().all(|row| row["ratio"].as_f64().is_some_and(|x| x > 0.0)), "{rows:?}");
+}
+
 #[test]
 fn a_quick_benchmark_of_meshes_measures_every_row() {
     let _exclusive = exclusive();
@@ -181,7 +194,7 @@ fn a_quick_benchmark_of_a_field_fleet_measures_every_row_and_loses_nothing() {
     let _exclusive = exclusive();
     let only = [
         "sustained",
-        "highest-rate",
+        "capacity",
         "large-formation",
         "relays",
         "hot-documents",
@@ -189,8 +202,10 @@ fn a_quick_benchmark_of_a_field_fleet_measures_every_row_and_loses_nothing() {
         "/100-devices",
     ]
     .map(|row| ["--only", row]);
-    let rows = rows_of(command(), "fleet", &[only.as_flattened(), &["--alone"]].concat());
-    assert_eq!(rows.len(), 11, "{rows:?}");
+    let rows = rows_of(with_servers(), "fleet", &[only.as_flattened(), &["--alone"]].concat());
+    assert_eq!(rows.len(), 12, "{rows:?}");
+    let capacity = rows.iter().find(|row| row["name"] == "fleet/site/capacity").expect("a row");
+    assert!(capacity["theirs"].is_number(), "Postgres is compared with files: {capacity}");
     for row in rows {
         assert!(row["ours"].as_f64().is_some_and(|ours| ours > 0.0), "{row}");
         assert_eq!(row["sides"][0]["failed"], 0, "{row}");
@@ -238,7 +253,7 @@ fn a_quick_benchmark_of_queries_measures_cold_and_cached_pages_and_writes_beside
 #[test]
 fn a_quick_benchmark_of_delivery_measures_every_kind_of_sink() {
     let _exclusive = exclusive();
-    let rows = rows_of(crate::support::sink_servers::with_servers(), "delivery", &[]);
+    let rows = rows_of(with_servers(), "delivery", &[]);
     for kind in ["kafka", "nats", "redis", "postgres", "webhook-batches", "webhook-singly", "file"]
     {
         let Some(row) = rows.iter().find(|row| row["name"] == format!("delivery/{kind}")) else {

@@ -57,6 +57,22 @@ impl Cluster {
         created.await?
     }
 
+    /// Polls a gateway resource until it is as expected.
+    ///
+    /// # Errors
+    /// The wait timed out, or a node has exited.
+    pub(super) async fn wait_for(
+        &mut self,
+        path: &str,
+        is_expected: impl Fn(&serde_json::Value) -> bool,
+    ) -> anyhow::Result<()> {
+        wait_until(&mut self.servers, path, || async {
+            let response = http::send(&self.hosts[0], Request::get(path)).await.ok()?;
+            is_expected(&serde_json::from_slice(&response.body).ok()?).then_some(())
+        })
+        .await
+    }
+
     /// Waits for a leader, and returns its index.
     ///
     /// # Errors

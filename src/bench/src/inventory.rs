@@ -70,7 +70,7 @@ async fn measure(directory: &Path, devices: usize, rounds: usize) -> anyhow::Res
 }
 
 /// Lists devices with five labels each, and enrolls them.
-async fn fill(host: &str, formation: &str, devices: usize) -> anyhow::Result<()> {
+pub(super) async fn fill(host: &str, formation: &str, devices: usize) -> anyhow::Result<()> {
     let name = |number: usize| format!("truck-{number}");
     let labeled = |number: usize| {
         let labels = json!({

@@ -13,7 +13,7 @@
 //! * [`sides`]: the order in which the systems are put under load.
 //! * [`load`] over [`http`], in [`protocol`]: clients.
 //! * [`failover`], [`handover`], [`journal`] ([`jetstream`]), [`growth`], [`pipeline`]: other rows.
-//! * [`delivery`], [`enrollment`], [`fleet`], [`inventory`], [`links`], [`mesh`], [`payload`], [`query`]: separate suites.
+//! * [`delivery`], [`enrollment`], [`fleet`], [`inventory`], [`links`], [`mesh`], [`payload`], [`query`], [`scaling`]: separate suites.
 //! * [`sample`], [`report`], [`table`], [`plots`]: results. * [`pages`]: the documentation.
 //!
 //! Everything runs on one machine. The servers and the load generator share its CPUs, so only ratios within
@@ -52,6 +52,7 @@ mod query;
 mod report;
 mod run;
 mod sample;
+mod scaling;
 mod servers;
 mod sides;
 mod suite;
@@ -138,7 +139,7 @@ struct BenchArguments {
     /// Keep the servers' data in DIR/peat-bench-data; defaults to a temporary directory
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// The servers for the `delivery` suite.
+    /// The servers for the suites `delivery`, `fleet` and `scaling`.
     #[command(flatten)]
     servers: SinkServers,
     /// Directory with the libraries of Kafka Connect and its file source, to compare the Kafka sink with
@@ -171,6 +172,8 @@ enum Suite {
     Links,
     /// The first page of queries over 100,000 documents, and the latency of writes beside them; only the options `rounds`, `json`, `docs` and `data` apply
     Query,
+    /// Every listing, query, export and job whose cost grows with the data, at two sizes; only the options `only`, `postgres`, `json`, `docs` and `data` apply
+    Scaling,
 }
 
 /// The sizes and durations derived from the arguments.

@@ -23,7 +23,7 @@ use super::{BenchArguments, gateway};
 /// The target for a first page, in ms.
 const TARGET_MS: f64 = 1000.0;
 /// The number of documents after which the device starts afresh, because it offers all of them every second.
-const DEVICE_DOCUMENTS: usize = 4000;
+pub(super) const DEVICE_DOCUMENTS: usize = 4000;
 /// Interval between polls of the device's link and of the sink's files.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Timeout for the device's link, and for the sink's next event.
@@ -130,7 +130,7 @@ async fn measure(
 }
 
 /// Starts the device without documents, and waits for the gateway's link.
-async fn start(config: &NodeConfig) -> anyhow::Result<MeshNode> {
+pub(super) async fn start(config: &NodeConfig) -> anyhow::Result<MeshNode> {
     let started = Instant::now();
     // The device's previous run releases its port shortly after it has stopped.
     while UdpSocket::bind(config.bind).is_err() && started.elapsed() < PROGRESS_TIMEOUT {

@@ -36,6 +36,7 @@ pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
         Suite::Links => return super::links::run(&arguments).await,
         Suite::Mesh => return mesh::run(&arguments).await,
         Suite::Query => return super::query::run(&arguments).await,
+        Suite::Scaling => return super::scaling::run(&arguments).await,
         Suite::Payload => return super::payload::run(&arguments).await,
     }
     let data = arguments.data_directory();

@@ -107,7 +107,8 @@ fn sink_types(arguments: &BenchArguments, webhook: &str) -> Vec<(&'static str, O
     arguments.servers.sink_types(&fresh_name()).into_iter().chain(own).collect()
 }
 
-fn fresh_name() -> String {
+/// Returns a new name for a topic, stream or schema.
+pub(super) fn fresh_name() -> String {
     format!("bench_{}", ulid::Ulid::generate()).to_lowercase()
 }
 

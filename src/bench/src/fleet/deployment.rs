@@ -1,4 +1,4 @@
-//! Three gateway nodes with organizations, formations, file sinks and connected devices.
+//! Three gateway nodes with organizations, formations, sinks and connected devices.
 
 use std::path::Path;
 
@@ -43,16 +43,29 @@ impl Deployment {
     /// # Errors
     /// As [`Deployment::start`].
     pub(super) async fn on(
-        mut cluster: Cluster,
+        cluster: Cluster,
         directory: &Path,
         shape: Shape,
         style: SyncStyle,
     ) -> anyhow::Result<Self> {
         let arrivals = Arrivals::in_sinks(directory.join("sinks"));
+        Self::with_sinks(cluster, shape, &[style], &file_sink(), arrivals).await
+    }
+
+    /// Like [`Deployment::on`], with this sink in each organization. A formation's devices take the styles in turn.
+    ///
+    /// # Errors
+    /// As [`Deployment::start`].
+    pub(super) async fn with_sinks(
+        mut cluster: Cluster,
+        shape: Shape,
+        styles: &[SyncStyle],
+        sink: &Value,
+        arrivals: Arrivals,
+    ) -> anyhow::Result<Self> {
         for organization in 0..shape.organizations {
-            create_organization(&mut cluster, organization).await?;
+            create_organization(&mut cluster, organization, sink).await?;
         }
-        let behavior = Behavior { style, arrives_on_ack: false };
         let mut devices = MeshDevices::default();
         for formation in 0..shape.formations {
             let mut endpoints = Vec::new();
@@ -65,7 +78,8 @@ impl Deployment {
             let credentials = pipeline::credentials(&mut cluster, &path).await?;
             let key =
                 FormationKey::from_secret(credentials.mesh_name(), credentials.formation_secret())?;
-            for endpoint in &endpoints {
+            for (endpoint, style) in endpoints.iter().zip(styles.iter().cycle()) {
+                let behavior = Behavior { style: *style, arrives_on_ack: false };
                 devices.add(Device::new(behavior, arrivals.ledger.clone()), endpoint, key.clone());
             }
         }
@@ -166,19 +180,29 @@ fn interleave<T: Clone>(grouped: &[T], shape: Shape) -> Vec<T> {
     items.into_iter().map(|(_, item)| item.clone()).collect()
 }
 
-/// Creates an organization with a file sink.
+/// Returns a sink that writes to files.
+pub(super) fn file_sink() -> Value {
+    json!({ "sink_type": { "File": { "name": "fleet" } }, "payload": "patches" })
+}
+
+/// Returns the ID of the organization with this number.
+pub(super) fn organization_id(number: usize) -> String {
+    format!("org-{number}")
+}
+
+/// Creates an organization with a sink.
 ///
 /// # Errors
 /// A request is rejected.
 pub(super) async fn create_organization(
     cluster: &mut Cluster,
     number: usize,
+    sink: &Value,
 ) -> anyhow::Result<()> {
-    let id = format!("org-{number}");
+    let id = organization_id(number);
     let quotas = json!({ "max_formations": QUOTA, "max_documents_per_formation": QUOTA, "max_peers_per_formation": QUOTA });
     let organization = json!({ "org_id": id, "display_name": id, "quotas": quotas });
     cluster.create("/orgs", &organization.to_string()).await?;
-    let sink = json!({ "sink_type": { "File": { "name": "fleet" } }, "payload": "patches" });
     cluster.create(&format!("/orgs/{id}/sinks"), &sink.to_string()).await
 }
 
@@ -192,7 +216,7 @@ pub(super) async fn create_formation(
     number: usize,
     peers: &[String],
 ) -> anyhow::Result<String> {
-    let path = format!("/orgs/org-{organization}/formations");
+    let path = format!("/orgs/{}/formations", organization_id(organization));
     let id = format!("field-{number}");
     cluster.create(&path, &json!({ "app_id": id, "static_peers": peers }).to_string()).await?;
     Ok(format!("{path}/{id}"))

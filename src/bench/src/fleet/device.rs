@@ -25,6 +25,8 @@ pub(super) enum SyncStyle {
     ResetsState,
     /// The device sends the whole saved document, which gets no reply.
     SendsHistory,
+    /// The same, but each write starts a new history, as in a latest-only collection of peat-node.
+    SendsLatest,
 }
 
 /// The totals of the messages that a device has sent for its writes.
@@ -66,6 +68,11 @@ impl Device {
         Arc::new(Self { behavior, ledger, state, wake, has_peer })
     }
 
+    /// Adds a document whose updates also have the device's time.
+    pub(super) fn add_timed_document(&self) {
+        self.lock().documents.push(Document::timed());
+    }
+
     /// Updates a document, which is created if `index` is the number of documents.
     pub(super) fn write(&self, index: usize, due: Instant) {
         self.write_many(index, 1, due);
@@ -78,7 +85,9 @@ impl Device {
             state.documents.push(Document::default());
         }
         let document = &mut state.documents[index];
-        (0..count).for_each(|_| self.ledger.record_write(document.update(), due));
+        let is_latest_only = self.behavior.style == SyncStyle::SendsLatest;
+        let write = if is_latest_only { Document::replace } else { Document::update };
+        (0..count).for_each(|_| self.ledger.record_write(write(document), due));
         if self.behavior.style == SyncStyle::ResetsState {
             document.reset_sync();
         }
@@ -130,7 +139,7 @@ impl Device {
 
     /// Whether the device's messages are saved documents instead of sync messages.
     pub(super) fn sends_history(&self) -> bool {
-        self.behavior.style == SyncStyle::SendsHistory
+        matches!(self.behavior.style, SyncStyle::SendsHistory | SyncStyle::SendsLatest)
     }
 
     /// Returns the totals of [`Device::next_message`].

@@ -11,8 +11,13 @@ use std::ops::Range;
 use automerge::legacy::{Key, ObjectId, Op, OpId, OpType};
 use automerge::sync::{BloomFilter, Have, Message, MessageFlags, MessageVersion};
 use automerge::{ActorId, Change, ChangeHash, ExpandedChange, ScalarValue};
+use peat_gateway_crypto::sha256;
 
 use super::fields::{FIELDS, value};
+
+/// The field with the time of an update, which sorts after the others, and its first value in Unix ms.
+const TIME_FIELD: &str = "time";
+const FIRST_TIME_MS: u64 = 1_700_000_000_000;
 
 /// A linear history, and its sync state with one peer.
 #[derive(Default)]
@@ -24,6 +29,9 @@ pub(super) struct Document {
     /// The number of changes that the peer has acknowledged, on any connection.
     acknowledged: usize,
     sync: SyncState,
+    /// The number of operations in the histories that this one has replaced.
+    forgotten: u64,
+    is_timed: bool,
 }
 
 /// The counterpart of `automerge::sync::State`. Heads are stored as a number of changes.
@@ -41,16 +49,29 @@ struct SyncState {
 }
 
 impl Document {
+    /// Returns a document whose updates also have a time, one second apart. It can't be saved.
+    pub(super) fn timed() -> Self {
+        Self { is_timed: true, ..Self::default() }
+    }
+
     /// Overwrites all fields, and returns the change's hash. As in peat-mesh, each update has a new actor.
     pub(super) fn update(&mut self) -> ChangeHash {
-        let earlier_operations = (self.changes.len() * FIELDS.len()) as u64;
+        let fields = FIELDS.into_iter().chain(self.is_timed.then_some(TIME_FIELD));
+        let count = fields.clone().count() as u64;
+        let updates = self.changes.len() as u64;
+        let earlier_operations = updates * count;
         let operation = |(counter, field): (u64, &str)| {
             let overwritten = self
                 .actors
                 .last()
-                .map(|actor| OpId::new(earlier_operations - FIELDS.len() as u64 + counter, actor));
+                .map(|actor| OpId::new(earlier_operations - count + counter, actor));
+            let written = if field == TIME_FIELD {
+                ScalarValue::Uint(FIRST_TIME_MS + updates * 1000)
+            } else {
+                ScalarValue::F64(value(self.forgotten + earlier_operations + counter))
+            };
             Op {
-                action: OpType::Put(ScalarValue::F64(value(earlier_operations + counter))),
+                action: OpType::Put(written),
                 obj: ObjectId::Root,
                 key: Key::Map(field.into()),
                 pred: overwritten.into_iter().collect(),
@@ -59,7 +80,7 @@ impl Document {
         };
         let actor = ActorId::random();
         let change = Change::from(ExpandedChange {
-            operations: (1..).zip(FIELDS).map(operation).collect(),
+            operations: (1..).zip(fields).map(operation).collect(),
             actor_id: actor.clone(),
             hash: None,
             seq: 1,
@@ -76,6 +97,14 @@ impl Document {
         change.hash()
     }
 
+    /// Replaces the history with one update, as peat-node does for a latest-only document. Returns the hash that its event has.
+    pub(super) fn replace(&mut self) -> ChangeHash {
+        let forgotten = self.forgotten + (self.changes.len() * FIELDS.len()) as u64;
+        // Nothing acknowledges a snapshot, so it is never offered again.
+        *self = Self { forgotten, acknowledged: 1, ..Self::default() };
+        ChangeHash(sha256::digest(self.update().0))
+    }
+
     /// Returns the hash of the latest change.
     pub(super) fn head(&self) -> Option<ChangeHash> {
         self.hashes.last().copied()
@@ -83,7 +112,7 @@ impl Document {
 
     /// Returns the whole history as a saved document, or `None` if there are no changes.
     pub(super) fn save(&self) -> Option<Vec<u8>> {
-        Some(super::saved::save(&self.actors, self.head()?))
+        Some(super::saved::save(&self.actors, self.head()?, self.forgotten))
     }
 
     /// Discards the sync state, so that the next exchange starts over with heads.

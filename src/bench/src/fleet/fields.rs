@@ -3,7 +3,7 @@
 /// The fields that every update overwrites, sorted.
 pub(super) const FIELDS: [&str; 3] = ["latitude", "longitude", "speed"];
 
-/// Returns the value that the operation with this counter writes.
-pub(super) fn value(counter: u64) -> f64 {
-    counter as f64 / 7.0
+/// Returns the value that a device's operation with this number writes. Any two of them are a valid position.
+pub(super) fn value(number: u64) -> f64 {
+    number as f64 / 7.0 % 90.0
 }

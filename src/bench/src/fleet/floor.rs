@@ -38,7 +38,7 @@ pub(super) async fn measure(
     reset_directory(directory)?;
     let secret = quic::random_secret()?;
     let key = FormationKey::from_secret(FORMATION, &secret)?;
-    let mut arrivals = Arrivals::by_acknowledgment();
+    let mut arrivals = Arrivals::recorded_elsewhere();
     let behavior = Behavior { style: SyncStyle::ResetsState, arrives_on_ack: true };
     let mut devices = MeshDevices::default();
     let mut peers = Vec::new();

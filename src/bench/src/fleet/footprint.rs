@@ -7,7 +7,9 @@ use anyhow::ensure;
 use tokio::time::sleep;
 
 use super::Shape;
-use super::deployment::{Deployment, create_formation, create_organization, resident_mib};
+use super::deployment::{
+    Deployment, create_formation, create_organization, file_sink, resident_mib,
+};
 use super::device::SyncStyle;
 use super::rows::MEMORY_MIB_MAX;
 use crate::cluster::Cluster;
@@ -117,7 +119,7 @@ pub(super) async fn idle_formation(
     rest: Duration,
 ) -> anyhow::Result<(Sample, String)> {
     let mut cluster = gateway::start(directory, 0).await?;
-    create_organization(&mut cluster, 0).await?;
+    create_organization(&mut cluster, 0, &file_sink()).await?;
     // The first formation also pays for code and threads that all of them share.
     create_formation(&mut cluster, 0, 0, &[]).await?;
     sleep(rest).await;

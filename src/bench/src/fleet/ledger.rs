@@ -110,8 +110,8 @@ impl Arrivals {
         Self { ledger: Ledger::default(), sinks: Some(Tail::new(sinks)) }
     }
 
-    /// Returns an empty ledger in which the devices record arrivals.
-    pub(super) fn by_acknowledgment() -> Self {
+    /// Returns an empty ledger in which something else records arrivals, such as the devices.
+    pub(super) fn recorded_elsewhere() -> Self {
         Self { ledger: Ledger::default(), sinks: None }
     }
 

@@ -6,8 +6,8 @@
 //!                    └─ WebSocket ─► a sync server ─────────── acks ────┘
 //! ```
 //!
-//! * [`document`], [`saved`], [`device`], [`quic`], [`websocket`]: devices. * [`load`], [`ledger`]: writes and arrivals.
-//! * [`deployment`]: the gateway's side. * [`sync_server`], [`floor`]: the baselines.
+//! * [`document`], [`saved`], [`device`], [`quic`], [`websocket`], [`track`]: devices. * [`load`], [`ledger`]: writes and arrivals.
+//! * [`deployment`], [`postgres`]: the gateway's side. * [`sync_server`], [`floor`]: the baselines.
 //! * [`steady`], [`sizes`], [`sustained`], [`large_formation`], [`relays`], [`footprint`], [`disk`], [`age`], [`resend`]: measurements.
 //! * [`rows`] has the targets.
 //! * [`soak`] is a simulated month, which runs instead of the rows.
@@ -23,6 +23,7 @@ mod footprint;
 mod large_formation;
 mod ledger;
 mod load;
+mod postgres;
 mod quic;
 mod relays;
 mod resend;
@@ -33,6 +34,7 @@ mod soak;
 mod steady;
 mod sustained;
 mod sync_server;
+mod track;
 mod websocket;
 
 use std::path::PathBuf;
@@ -45,11 +47,13 @@ use peat_gateway_mesh::node::profile::PeatMesh;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use self::age::AgeSizes;
+use self::device::SyncStyle;
 use self::load::Schedule;
 use self::relays::Rings;
 pub(super) use self::rows::SIZES;
-use self::sustained::{Latencies, Minutes};
+use self::sustained::{Minutes, SITE_STYLES, Site};
 use self::sync_server::{SyncServer, Trial};
+pub(super) use self::track::TrackWriter;
 use crate::machine::Machine;
 use crate::report::{OURS, Report, Run};
 use crate::sample::Sample;
@@ -76,13 +80,13 @@ pub(super) struct FleetArguments {
     /// Number of formations
     #[arg(long, default_value_t = 100, value_parser = count())]
     formations: usize,
-    /// Number of organizations, each with one file sink; limited to the number of formations
+    /// Number of organizations, each with one sink; limited to the number of formations
     #[arg(long, default_value_t = 10, value_parser = count())]
     organizations: usize,
     /// Changes per second that each device writes
     #[arg(long, default_value_t = 1.0)]
     rate: f64,
-    /// Duration of the rows fleet/sustained and fleet/highest-rate
+    /// Duration of the rows fleet/sustained and fleet/site/sustained
     #[arg(long, default_value_t = 15, value_parser = count())]
     minutes: usize,
     /// Documents per formation in the row fleet/memory/documents
@@ -204,10 +208,8 @@ pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
         missing.iter().map(|server| (server.baseline, server.name.to_owned())).collect(),
     );
     let installed = installed.iter().map(|server| server.name).collect();
-    let sustained = None;
     let failures = Vec::new();
-    let mut fleet =
-        Fleet { arguments, parameters, directory, installed, sustained, report, failures };
+    let mut fleet = Fleet { arguments, parameters, directory, installed, report, failures };
     for round in 0..parameters.rounds {
         Box::pin(fleet.round(round)).await;
     }
@@ -229,8 +231,6 @@ struct Fleet<'a> {
     directory: PathBuf,
     /// The names of the sync servers that are installed.
     installed: Vec<&'static str>,
-    /// The long run at the full load, from which the search for the highest rate starts.
-    sustained: Option<Latencies>,
     report: Report,
     failures: Vec<String>,
 }
@@ -336,6 +336,8 @@ impl Fleet<'_> {
             shape, schedule, documents, age, minutes, disk_updates, rest, ..
         } = self.parameters;
         let directory = &self.directory;
+        let postgres = self.arguments.servers.postgres.as_deref();
+        let site = Site { shape, schedule, styles: &SITE_STYLES, postgres };
         let (sample, note) = match row {
             rows::INFREQUENT => {
                 let changes_per_second = schedule.changes_per_second / INFREQUENT_DIVISOR;
@@ -365,14 +367,23 @@ impl Fleet<'_> {
                 (Some(sample), Some(note))
             }
             rows::SUSTAINED => {
-                let latencies = sustained::measure(directory, shape, schedule, minutes).await?;
-                let (sample, note) = self.sustained.insert(latencies).worst_minute(schedule);
+                let files = Site { styles: &[SyncStyle::ResetsState], postgres: None, ..site };
+                let (sample, note) = sustained::worst_minute(directory, files, minutes).await?;
                 (Some(sample), Some(note))
             }
-            rows::HIGHEST_RATE => {
-                let measured = self.sustained.take();
-                let (sample, note) =
-                    sustained::highest_rate(directory, shape, schedule, minutes, measured).await?;
+            rows::SITE_SUSTAINED => {
+                let (sample, note) = sustained::worst_minute(directory, site, minutes).await?;
+                (Some(sample), Some(note))
+            }
+            rows::CAPACITY => {
+                let steps_max = if self.arguments.quick { 1 } else { usize::MAX };
+                if site.postgres.is_some() {
+                    let files = Site { postgres: None, ..site };
+                    let (sample, note) = sustained::capacity(directory, files, steps_max).await?;
+                    self.report.add(row, "file sinks", 0, sample);
+                    self.report.note(row, note);
+                }
+                let (sample, note) = sustained::capacity(directory, site, steps_max).await?;
                 (Some(sample), Some(note))
             }
             rows::LARGE_FORMATION => {

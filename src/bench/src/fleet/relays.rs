@@ -17,7 +17,7 @@ use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
 use serde_json::{Map, Value, json};
 use tokio::time::{sleep, sleep_until};
 
-use super::deployment::{create_formation, create_organization};
+use super::deployment::{create_formation, create_organization, file_sink};
 use super::ledger::STALL_TIMEOUT;
 use super::load::Schedule;
 use crate::cluster::Cluster;
@@ -60,7 +60,7 @@ pub(super) async fn measure(
     relays: bool,
 ) -> anyhow::Result<Cost> {
     let mut cluster = gateway::start(directory, 0).await?;
-    create_organization(&mut cluster, 0).await?;
+    create_organization(&mut cluster, 0, &file_sink()).await?;
     let mut devices = Vec::new();
     for number in 0..rings.formations {
         devices.extend(start_ring(&mut cluster, number, rings.devices, profile, relays).await?);

@@ -30,8 +30,10 @@ pub(super) const AUTOMERGE_REPO: &str = "fleet/automerge-repo";
 pub(super) const SAMOD: &str = "fleet/samod";
 /// The row for the worst minute of a long run.
 pub(super) const SUSTAINED: &str = "fleet/sustained";
-/// The row for the highest rate that meets the latency target throughout a long run.
-pub(super) const HIGHEST_RATE: &str = "fleet/highest-rate";
+/// The same under a site's load.
+pub(super) const SITE_SUSTAINED: &str = "fleet/site/sustained";
+/// The row for the largest fleet that meets the latency target under that load, in a short run.
+pub(super) const CAPACITY: &str = "fleet/site/capacity";
 /// The row for the latency of one large formation.
 pub(super) const LARGE_FORMATION: &str = "fleet/large-formation";
 /// The row for the latency of the formations beside it.
@@ -62,7 +64,7 @@ pub(super) const AGE: &str = "fleet/age";
 pub(super) const RESEND: &str = "fleet/age/resend";
 
 /// The rows that have no rounds.
-pub(super) const MEASURED_ONCE: [&str; 13] = [
+pub(super) const MEASURED_ONCE: [&str; 14] = [
     INFREQUENT,
     IDLE_CLUSTER,
     IDLE_FORMATION,
@@ -75,7 +77,8 @@ pub(super) const MEASURED_ONCE: [&str; 13] = [
     FLOODING,
     LARGE_FORMATION,
     SUSTAINED,
-    HIGHEST_RATE,
+    CAPACITY,
+    SITE_SUSTAINED,
 ];
 
 /// The target for the p99 latency.
@@ -102,7 +105,7 @@ const fn size(index: usize) -> Spec {
 }
 
 /// All rows, in the order of the table.
-pub(super) const ROWS: [Spec; 31] = [
+pub(super) const ROWS: [Spec; 32] = [
     Spec {
         name: STEADY,
         about: "devices that write at a fixed rate → line in a file sink",
@@ -129,13 +132,14 @@ pub(super) const ROWS: [Spec; 31] = [
         &[Check::MaxAtMost(10.0, "s"), Check::NothingLost],
     ),
     cost(SUSTAINED, "the p99 of the worst minute of a long run at that load", "ms", LATENCY),
+    cost(SITE_SUSTAINED, "the same under a site's load", "ms", LATENCY),
     Spec {
         higher_is_better: true,
         ..cost(
-            HIGHEST_RATE,
-            "the highest rate at which every minute has a p99 of at most 250 ms",
-            "changes/s",
-            &[],
+            CAPACITY,
+            "the most devices with a p99 of at most 250 ms under a site's load: Postgres compared with files",
+            "devices",
+            &[Check::RatioAtLeast(0.666)],
         )
     },
     cost(LARGE_FORMATION, "the p99 of one formation that has half of the devices", "ms", LATENCY),

@@ -22,7 +22,8 @@ const FLOAT: i64 = 8 * 16 + 5;
 type Column = (u64, Vec<u8>);
 
 /// Returns the saved form of a history in which each of `actors` has made one update. `actors` must not be empty.
-pub(super) fn save(actors: &[ActorId], head: ChangeHash) -> Vec<u8> {
+/// The device has made `forgotten` operations in earlier histories.
+pub(super) fn save(actors: &[ActorId], head: ChangeHash, forgotten: u64) -> Vec<u8> {
     let mut sorted: Vec<(&[u8], usize)> = actors.iter().map(ActorId::to_bytes).zip(0..).collect();
     sorted.sort_unstable();
     let mut body = Vec::new();
@@ -35,7 +36,7 @@ pub(super) fn save(actors: &[ActorId], head: ChangeHash) -> Vec<u8> {
     }
     unsigned(&mut body, 1);
     body.extend(head.0);
-    let mut tables = [change_columns(&positions), operation_columns(&positions)];
+    let mut tables = [change_columns(&positions), operation_columns(&positions, forgotten)];
     for table in &mut tables {
         table.retain(|(_, data)| !data.is_empty());
         unsigned(&mut body, table.len() as u64);
@@ -67,7 +68,7 @@ fn change_columns(actors: &[i64]) -> Vec<Column> {
 }
 
 /// Returns the keys, IDs, insert flags, actions, values and successors of the operations, ordered by key and ID.
-fn operation_columns(actors: &[i64]) -> Vec<Column> {
+fn operation_columns(actors: &[i64], forgotten: u64) -> Vec<Column> {
     let updates = actors.len();
     let count = actors.len() * FIELDS.len();
     // The update and the counter of each operation, starting with those of the update `first`.
@@ -98,7 +99,9 @@ fn operation_columns(actors: &[i64]) -> Vec<Column> {
         (0x56, numbers(repeat_n(FLOAT, count))),
         (
             0x57,
-            operations(0).flat_map(|(_, counter)| value(counter as u64).to_le_bytes()).collect(),
+            operations(0)
+                .flat_map(|(_, counter)| value(forgotten + counter as u64).to_le_bytes())
+                .collect(),
         ),
         (0x80, numbers(operations(0).map(|(update, _)| i64::from(update + 1 < updates)))),
         (0x81, numbers(operations(1).map(|(update, _)| actors[update]))),

@@ -1,20 +1,51 @@
-//! The steady load for many minutes, in which documents age and the store compacts, and the highest rate that holds.
+//! Long runs, in which documents age and the store compacts, and the search for the largest fleet that keeps up.
 
 use std::path::Path;
 use std::time::Duration;
 
+use tokio_util::task::AbortOnDropHandle;
+
 use super::Shape;
-use super::deployment::Deployment;
+use super::deployment::{Deployment, file_sink, organization_id};
 use super::device::SyncStyle;
-use super::ledger::{STALL_TIMEOUT, p99_ms};
+use super::ledger::{Arrivals, STALL_TIMEOUT, p99_ms};
 use super::load::{Load, Schedule};
+use super::postgres::Schema;
 use super::rows::P99_MS_MAX;
+use crate::gateway;
 use crate::sample::Sample;
 
-/// The rates that the search tries in turn if the full load holds, in percent of it.
-const HIGHER_PERCENT: [u32; 4] = [125, 150, 200, 300];
-/// The same if it doesn't.
-const LOWER_PERCENT: [u32; 8] = [90, 80, 70, 60, 50, 40, 25, 10];
+/// The load of a site: half of the devices write a latest-only position, and the others a full-history one.
+pub(super) const SITE_STYLES: [SyncStyle; 2] = [SyncStyle::SendsLatest, SyncStyle::ResetsState];
+/// The search for the capacity changes the fleet in steps of one part in this many.
+const STEP_DIVISOR: usize = 4;
+/// How long a short run waits for its last changes. Any that take longer have missed the target by far.
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The fleet, its load, and where its changes go.
+#[derive(Clone, Copy)]
+pub(super) struct Site<'a> {
+    pub(super) shape: Shape,
+    pub(super) schedule: Schedule,
+    /// A formation's devices take these in turn.
+    pub(super) styles: &'a [SyncStyle],
+    /// The database of the sinks; `None` for file sinks.
+    pub(super) postgres: Option<&'a str>,
+}
+
+impl Site<'_> {
+    fn describe(self) -> String {
+        let sinks = if self.postgres.is_some() { "Postgres" } else { "files" };
+        format!("{} devices into {sinks}", self.shape.devices)
+    }
+
+    fn resized(self, devices: usize) -> Self {
+        let changes_per_second =
+            self.schedule.changes_per_second * devices as f64 / self.shape.devices as f64;
+        let schedule = Schedule { changes_per_second, ..self.schedule };
+        Self { shape: self.shape.resized(devices), schedule, ..self }
+    }
+}
 
 /// A run that is judged minute by minute.
 #[derive(Clone, Copy)]
@@ -25,111 +56,116 @@ pub(super) struct Minutes {
 }
 
 /// The p99 of each minute in ms, and the number of changes that never arrived.
-pub(super) struct Latencies(Vec<f64>, u64);
+struct Latencies(Vec<f64>, u64);
 
 impl Latencies {
     fn worst(&self) -> f64 {
         self.0.iter().copied().fold(0.0, f64::max)
     }
-
-    /// Returns the p99 of the worst minute, and a note.
-    pub(super) fn worst_minute(&self, schedule: Schedule) -> (Sample, String) {
-        (Sample { failed: self.1, ..Sample::of(self.worst()) }, self.describe(schedule))
-    }
-
-    fn holds(&self) -> bool {
-        self.worst() <= P99_MS_MAX && self.1 == 0
-    }
-
-    fn describe(&self, schedule: Schedule) -> String {
-        let each: Vec<String> = self.0.iter().map(|ms| format!("{ms:.0}")).collect();
-        format!(
-            "at {:.0} changes/s, the p99 of each minute was {} ms",
-            schedule.changes_per_second,
-            each.join(", ")
-        )
-    }
 }
 
-/// Runs the full load for all minutes, even if one misses the target.
+/// Returns the p99 of the worst minute, and a note.
 ///
 /// # Errors
 /// A node fails, or the fleet can't be set up.
-pub(super) async fn measure(
+pub(super) async fn worst_minute(
     directory: &Path,
-    shape: Shape,
-    schedule: Schedule,
+    site: Site<'_>,
     minutes: Minutes,
-) -> anyhow::Result<Latencies> {
-    run(directory, shape, schedule, minutes, |_| true).await
-}
-
-/// Returns the highest rate at which every minute meets the target, or 0, and a note. The full load isn't repeated if
-/// its result is in `measured`.
-///
-/// # Errors
-/// A node fails, or the fleet can't be set up.
-pub(super) async fn highest_rate(
-    directory: &Path,
-    shape: Shape,
-    full: Schedule,
-    minutes: Minutes,
-    mut measured: Option<Latencies>,
 ) -> anyhow::Result<(Sample, String)> {
-    let mut highest = 0.0_f64;
-    let mut notes = Vec::new();
-    let mut holds = async |percent: u32| -> anyhow::Result<bool> {
-        let schedule = Schedule {
-            changes_per_second: full.changes_per_second * f64::from(percent) / 100.0,
-            ..full
-        };
-        let latencies = match measured.take() {
-            Some(latencies) => latencies,
-            None => Box::pin(run(directory, shape, schedule, minutes, Latencies::holds)).await?,
-        };
-        notes.push(latencies.describe(schedule));
-        if latencies.holds() {
-            highest = highest.max(schedule.changes_per_second);
-        }
-        Ok(latencies.holds())
-    };
-    let full_holds = holds(100).await?;
-    for percent in if full_holds { &HIGHER_PERCENT[..] } else { &LOWER_PERCENT[..] } {
-        if holds(*percent).await? != full_holds {
-            break;
-        }
-    }
-    Ok((Sample::of(highest), notes.join("; ")))
+    let latencies = Box::pin(run(directory, site, minutes, STALL_TIMEOUT)).await?;
+    let each = Vec::from_iter(latencies.0.iter().map(|ms| format!("{ms:.0}")));
+    let note = format!("{}: the p99 of each minute was {} ms", site.describe(), each.join(", "));
+    Ok((Sample { failed: latencies.1, ..Sample::of(latencies.worst()) }, note))
 }
 
-/// Puts a new cluster under load, for as long as `goes_on` returns true.
+/// Returns the number of devices in the largest fleet that meets the target in a short run, and a note. The search starts
+/// with the site's own size, and makes at most `steps_max` steps.
+///
+/// # Errors
+/// A node fails, or the fleet can't be set up.
+pub(super) async fn capacity(
+    directory: &Path,
+    site: Site<'_>,
+    steps_max: usize,
+) -> anyhow::Result<(Sample, String)> {
+    let once = Minutes { count: 1, each: site.schedule.window };
+    let step = site.shape.devices.div_ceil(STEP_DIVISOR);
+    let mut devices = site.shape.devices;
+    let mut largest = 0;
+    let mut smallest_missed = usize::MAX;
+    let mut notes = Vec::new();
+    while devices > largest && devices < smallest_missed && notes.len() <= steps_max {
+        let trial = site.resized(devices);
+        let latencies = Box::pin(run(directory, trial, once, TRIAL_TIMEOUT)).await?;
+        notes.push(format!("{}: p99 {:.0} ms", trial.describe(), latencies.worst()));
+        if latencies.worst() <= P99_MS_MAX && latencies.1 == 0 {
+            largest = devices;
+            devices += step;
+        } else {
+            smallest_missed = devices;
+            devices = devices.saturating_sub(step);
+        }
+    }
+    Ok((Sample::of(largest as f64), notes.join("; ")))
+}
+
+/// Puts a new cluster under load. A change counts as lost if it is still missing `timeout` after the load has ended.
 async fn run(
     directory: &Path,
-    shape: Shape,
-    schedule: Schedule,
+    site: Site<'_>,
     minutes: Minutes,
-    goes_on: impl Fn(&Latencies) -> bool,
+    timeout: Duration,
 ) -> anyhow::Result<Latencies> {
-    let Deployment { mut cluster, devices, mut arrivals } =
-        Deployment::start(directory, shape, SyncStyle::ResetsState).await?;
-    let load = Load::start(&devices.all, &mut arrivals, schedule).await?;
-    let mut latencies = Latencies(Vec::new(), 0);
+    let cluster = gateway::start(directory, 0).await?;
+    let Some(schema) = site.postgres.map(Schema::new) else {
+        let arrivals = Arrivals::in_sinks(directory.join("sinks"));
+        let deployment =
+            Deployment::with_sinks(cluster, site.shape, site.styles, &file_sink(), arrivals)
+                .await?;
+        return measure(deployment, site, minutes, timeout).await;
+    };
+    let arrivals = Arrivals::recorded_elsewhere();
+    let orgs = Vec::from_iter((0..site.shape.organizations).map(organization_id));
+    let reader = schema.clone().follow(orgs, arrivals.ledger.clone());
+    let mut reader = AbortOnDropHandle::new(tokio::spawn(reader));
+    let deployment =
+        Deployment::with_sinks(cluster, site.shape, site.styles, &schema.sink(), arrivals).await?;
+    let latencies = tokio::select! {
+        latencies = measure(deployment, site, minutes, timeout) => latencies,
+        failed = &mut reader => failed?.map(|never| match never {}),
+    };
+    drop(reader);
+    schema.remove().await?;
+    latencies
+}
+
+async fn measure(
+    Deployment { mut cluster, devices, mut arrivals }: Deployment,
+    site: Site<'_>,
+    minutes: Minutes,
+    timeout: Duration,
+) -> anyhow::Result<Latencies> {
+    let load = Load::start(&devices.all, &mut arrivals, site.schedule).await?;
+    let mut measured = Vec::new();
     let mut first = arrivals.ledger.written();
-    while latencies.0.len() < minutes.count && goes_on(&latencies) {
+    for minute in 1..=minutes.count {
+        let cpu_before = cluster.servers.cpu_seconds();
         arrivals.follow(minutes.each).await?;
         let end = arrivals.ledger.written();
-        arrivals.wait(STALL_TIMEOUT, |ledger| ledger.has_first(end)).await?;
+        let cpu_us = (cluster.servers.cpu_seconds() - cpu_before) * 1e6 / (end - first) as f64;
+        arrivals.wait(TRIAL_TIMEOUT, |ledger| ledger.has_first(end)).await?;
         cluster.servers.check()?;
         let p99 = p99_ms(arrivals.ledger.writes(first..end));
         eprintln!(
-            "minute {} at {:.0} changes/s: p99 {p99:.0} ms",
-            latencies.0.len() + 1,
-            schedule.changes_per_second
+            "{}, minute {minute}: p99 {p99:.0} ms, {cpu_us:.0} µs per change",
+            site.describe()
         );
-        latencies.0.push(p99);
+        measured.push(first..end);
         first = end;
     }
     load.stop().await;
-    arrivals.drain_to(0).await?;
-    Ok(Latencies(latencies.0, arrivals.ledger.in_flight() as u64))
+    arrivals.wait(timeout, |ledger| ledger.in_flight() == 0).await?;
+    let latencies = measured.into_iter().map(|writes| p99_ms(arrivals.ledger.writes(writes)));
+    Ok(Latencies(latencies.collect(), arrivals.ledger.in_flight() as u64))
 }

@@ -111,7 +111,7 @@ impl Trial {
         servers.add(command, directory.join("server.log"));
         servers.start_all()?;
 
-        let mut arrivals = Arrivals::by_acknowledgment();
+        let mut arrivals = Arrivals::recorded_elsewhere();
         let behavior = Behavior { style: SyncStyle::KeepsState, arrives_on_ack: true };
         let mut devices = Vec::new();
         let mut clients = JoinSet::new();

@@ -18,7 +18,7 @@ pub struct SinkServers {
     redis: Option<String>,
     /// Deliver to this database, postgres://user@host:port/database
     #[arg(long, value_name = "URL")]
-    postgres: Option<String>,
+    pub postgres: Option<String>,
 }
 
 impl SinkServers {
