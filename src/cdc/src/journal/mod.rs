@@ -12,12 +12,12 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use peat_gateway_api_types::DeviceRecord;
 use peat_gateway_cluster::Changes;
+use peat_gateway_documents::SinkCache;
 use peat_gateway_host::blocking::spawn_blocking;
 use peat_gateway_keys::KeyError;
 use peat_gateway_state::command::{
     CoverageUpdate, CursorAdvance, DeadLetterReport, ENVELOPE_BYTES_MAX, SinkUpdate,
 };
-use peat_gateway_documents::SinkCache;
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, OrgId, SinkId};
 use peat_gateway_state::query::{self, JournaledEvent, clock_gaps, cursor_lag};
 use peat_gateway_state::record::{

@@ -1,4 +1,4 @@
-//! Writes the table `events`: with binary `COPY` if that stores the same rows as `INSERT`, or else with `INSERT`. (ADR 0084)
+//! Writes the table `events`: with binary `COPY` if that stores the same rows as `INSERT`, or else with `INSERT`. (ADR 0082)
 
 use serde_json::json;
 use tokio_postgres::error::SqlState;

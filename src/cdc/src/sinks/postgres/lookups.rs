@@ -3,7 +3,7 @@
 //! A table may be new, unanalyzed, or analyzed before this organization had rows. The planner then expects one row per
 //! formation, and may serve `(org_id, app_id, document_id) = …` from any index that begins with `org_id`, which reads
 //! the whole formation for each key. So each lookup asks for an order that only the right index has, and transactions
-//! disable sorting. `BETWEEN` stands for `=`, which would make that order redundant. (ADR 0084)
+//! disable sorting. `BETWEEN` stands for `=`, which would make that order redundant. (ADR 0082)
 
 use tokio_postgres::types::Type;
 
