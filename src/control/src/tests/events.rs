@@ -22,6 +22,16 @@ fn change(cluster: &Memory, document: &mut AutoCommit, value: i64) {
 }
 
 pub(super) fn change_at(cluster: &Memory, key: &str, document: &mut AutoCommit, value: i64) {
+    change_from(cluster, None, key, document, value);
+}
+
+pub(super) fn change_from(
+    cluster: &Memory,
+    sender: Option<PublicKey>,
+    key: &str,
+    document: &mut AutoCommit,
+    value: i64,
+) {
     let before = document.get_heads();
     document.put(ROOT, "value", value).unwrap();
     document.commit();
@@ -48,7 +58,7 @@ pub(super) fn change_at(cluster: &Memory, key: &str, document: &mut AutoCommit, 
         app_id: app_id("alpha").unwrap(),
         document: DocumentKey::parse(key).unwrap(),
         events,
-        sender: Some(PublicKey([1; 32])),
+        sender,
     };
     let outcome = cluster.lead(Command::AppendChanges(AppendChanges {
         fence: cluster.fence(),

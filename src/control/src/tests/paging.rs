@@ -5,12 +5,14 @@ use std::sync::atomic::Ordering;
 use automerge::AutoCommit;
 use peat_gateway_api_types::SummaryView;
 use peat_gateway_api_types::query::{AsOfQuery, ContentQuery, VersionsQuery};
+use peat_gateway_state::ids::PublicKey;
 
-use super::events::{change_at, with_formation};
+use super::events::{change_from, with_formation};
 use super::*;
 use crate::documents::queries::{Format, QueryPage};
 use crate::documents::sorted_listing::{Order, position_in};
 
+const SENDER: Option<PublicKey> = Some(PublicKey([1; 32]));
 const FORMATION: (&str, &str) = ("acme", "alpha");
 const ITEMS: i64 = 400;
 const LIMIT: usize = 20;
@@ -41,7 +43,7 @@ async fn with_documents() -> (Service, Arc<Memory>, Vec<String>) {
     let (service, cluster) = with_formation().await;
     let keys = Vec::from_iter((0..ITEMS).map(|value| format!("units:{:03}", value * 37 % ITEMS)));
     for (value, key) in (0..).zip(&keys) {
-        change_at(&cluster, key, &mut AutoCommit::new(), value);
+        change_from(&cluster, SENDER, key, &mut AutoCommit::new(), value);
     }
     (service, cluster, keys)
 }
@@ -128,7 +130,7 @@ async fn pages_of_versions_share_one_replay_and_those_of_changes_list_each_once(
     let (service, cluster) = with_formation().await;
     let documents = &service.documents;
     let mut document = AutoCommit::new();
-    (1..=ITEMS).for_each(|value| change_at(&cluster, KEY, &mut document, value));
+    (1..=ITEMS).for_each(|value| change_from(&cluster, SENDER, KEY, &mut document, value));
     let versions = async |limit, cursor| {
         let request = (VersionsQuery::default(), QueryPage::new(limit, cursor, false));
         let reply = documents.versions(&call(), FORMATION, KEY, request).await;
