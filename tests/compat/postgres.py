@@ -6,7 +6,8 @@ from listing import Listing
 
 def tables(sql: str) -> Listing:
     found: Listing = {}
-    for table, body in re.findall(r"CREATE TABLE IF NOT EXISTS \{schema\}\.(\w+) \((.*?)\n\);", re.sub(r"--.*", "", sql), re.DOTALL):
+    # Storage parameters may follow a table's definitions.
+    for table, body in re.findall(r"CREATE TABLE IF NOT EXISTS \{schema\}\.(\w+) \((.*?)\n\)(?: WITH \([^)]*\))?;", re.sub(r"--.*", "", sql), re.DOTALL):
         facts = found[f"table {table}"] = []
         for definition in (" ".join(line.split()) for line in re.split(r",\s*\n", body)):
             name, rest = definition.split(maxsplit=1)
