@@ -1,7 +1,7 @@
 //! A document's change history. It is read from the document itself, so it survives journal trimming and
 //! compaction. Only the organization's history retention shortens it.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use automerge::legacy::{Key, ObjectId, Op};
@@ -9,10 +9,11 @@ use automerge::{ActorId, Automerge, Change, ChangeHash, ROOT, ReadDoc};
 use peat_gateway_api_types::{ChangeOrigin, DocumentChange};
 use peat_gateway_materialized::{ApplyError, State};
 use peat_gateway_mesh::{json, patches};
-use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::query;
+use peat_gateway_state::ids::{Hash32, PublicKey};
+use peat_gateway_state::{Reader, query};
 use serde_json::value::RawValue;
 
+use super::change_index::ChangeIndex;
 use super::error::REPLAY_CHANGES_MAX;
 use super::timeline::Timeline;
 use super::{Error, LoadedDocument, texts};
@@ -20,8 +21,8 @@ use super::{Error, LoadedDocument, texts};
 /// Total patch size in bytes at which a page is cut short.
 const PAGE_BYTES: usize = 4 << 20;
 /// Maximum number of changes that a replay returns for later pages, and the size of their patches.
-const AHEAD_CHANGES_MAX: usize = 64 << 10;
-const AHEAD_BYTES_MAX: usize = 16 << 20;
+const AHEAD_CHANGES_MAX: usize = 100_000;
+const AHEAD_BYTES_MAX: usize = 24 << 20;
 /// A change's approximate memory without its patches.
 const CHANGE_BYTES: usize = 640;
 /// Time after which a page is cut short. Computing each change's patches takes a pass over the document.
@@ -161,10 +162,14 @@ impl LoadedDocument<'_> {
     ) -> Result<Vec<DocumentChange>, Error> {
         let timeline = self.timeline_of_page(last, limit)?;
         let mut bytes_max = PAGE_BYTES;
+        let mut index = None;
         if ahead > limit && timeline.skipped == self.trimmed_changes {
             limit = ahead.min(AHEAD_CHANGES_MAX);
             bytes_max = AHEAD_BYTES_MAX;
+            index = Some(ChangeIndex::read(self)?);
         }
+        let reader = index.as_ref().map_or(self.reader, |index| index as &dyn Reader);
+        let mut names = BTreeMap::new();
         let mut document = timeline.start()?;
         let stored_in = self.state.stored_in();
         let mut page = VecDeque::new();
@@ -185,7 +190,7 @@ impl LoadedDocument<'_> {
             bytes += patches.len();
             page.push_front(DocumentChange {
                 number,
-                origin: self.origin(change.hash(), change.actor_id())?,
+                origin: self.origin_in(reader, &mut names, change.hash(), change.actor_id())?,
                 message: change.message().map(str::to_owned),
                 deps: texts(change.deps()),
                 heads: texts(document.heads().iter().map(|head| head.hash)),
@@ -213,12 +218,25 @@ impl LoadedDocument<'_> {
     }
 
     pub(super) fn origin(&self, hash: ChangeHash, actor: &ActorId) -> Result<ChangeOrigin, Error> {
+        self.origin_in(self.reader, &mut BTreeMap::new(), hash, actor)
+    }
+
+    /// `names` remembers the senders' names.
+    fn origin_in(
+        &self,
+        reader: &dyn Reader,
+        names: &mut BTreeMap<PublicKey, String>,
+        hash: ChangeHash,
+        actor: &ActorId,
+    ) -> Result<ChangeOrigin, Error> {
         let org = &self.org;
         let app = &self.app;
-        let arrival = query::arrival(self.reader, (org, app), &self.key, &Hash32(hash.0))?;
-        let received_from = arrival
-            .map(|arrival| query::device_name(self.reader, org, app, &arrival.sender))
-            .transpose()?;
+        let arrival = query::arrival(reader, (org, app), &self.key, &Hash32(hash.0))?;
+        let sender = arrival.map(|arrival| arrival.sender);
+        if let Some(sender) = sender.filter(|sender| !names.contains_key(sender)) {
+            names.insert(sender, query::device_name(reader, org, app, &sender)?);
+        }
+        let received_from = sender.and_then(|sender| names.get(&sender).cloned());
         Ok(ChangeOrigin {
             hash: hash.to_string(),
             actor_id: actor.to_hex_string(),

@@ -2,6 +2,7 @@
 //! disagree on. [`query`] finds documents by their content. The caller authorizes the read, and provides a consistent view of the state.
 
 mod cache;
+mod change_index;
 mod current;
 mod error;
 mod fields;

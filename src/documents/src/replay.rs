@@ -10,8 +10,9 @@ use std::ops::Range;
 use automerge::ChangeHash;
 use peat_gateway_materialized::Document;
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::query;
+use peat_gateway_state::{Reader, query};
 
+use crate::change_index::ChangeIndex;
 use crate::listing::{Listing, Rank};
 use crate::pending_versions::{Event, PendingVersions, Successor};
 use crate::timeline::Timeline;
@@ -25,6 +26,8 @@ struct Replay<'r> {
     listing: &'r mut Listing,
     /// The time of the document's first event, if that is stored.
     created_at: Option<u64>,
+    /// Read when the whole history has to be replayed.
+    index: Option<ChangeIndex<'r>>,
 }
 
 impl LoadedDocument<'_> {
@@ -39,7 +42,7 @@ impl LoadedDocument<'_> {
             return Ok(None);
         };
         listing.unreplayed_end = newest.end;
-        let mut replay = Replay { stored: self, wanted, listing, created_at: None };
+        let mut replay = Replay { stored: self, wanted, listing, created_at: None, index: None };
         if replay.since_checkpoint()? {
             replay.since_base()?;
         }
@@ -79,6 +82,7 @@ impl Replay<'_> {
             return Ok(());
         }
         self.listing.read_ahead();
+        self.index = Some(ChangeIndex::read(self.stored)?);
         self.run(&timeline, state, first)
     }
 
@@ -168,9 +172,10 @@ impl Replay<'_> {
     /// Returns the event that brought a change, without its changes.
     fn event_with(&self, hash: ChangeHash) -> Result<Event, Error> {
         let LoadedDocument { reader, org, app, key, .. } = self.stored;
+        let reader = self.index.as_ref().map_or(*reader, |index| index as &dyn Reader);
         let hash = Hash32(hash.0);
-        let sequence = query::change_sequence(*reader, org, app, key, &hash)?.unwrap_or(0);
-        Ok(Event::new(sequence, query::arrival(*reader, (org, app), key, &hash)?))
+        let sequence = query::change_sequence(reader, org, app, key, &hash)?.unwrap_or(0);
+        Ok(Event::new(sequence, query::arrival(reader, (org, app), key, &hash)?))
     }
 
     /// Returns the event that produced a checkpoint's state, if it is the one with this sequence.

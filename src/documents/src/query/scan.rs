@@ -291,7 +291,9 @@ impl Scan {
             if source.erased.contains(&key) {
                 continue;
             }
-            let head = source.head(&key)?.unwrap_or_default();
+            let head =
+                if self.query.sort.is_empty() { source.next_head(&key) } else { source.head(&key) };
+            let head = head?.unwrap_or_default();
             // A match on its metadata alone is listed even if its content can't be decoded.
             let version = source.version_as_of(&key, &head, self.query.as_of)?;
             let version = version.unwrap_or_else(|| Version::of_head(&head));

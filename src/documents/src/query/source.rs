@@ -80,6 +80,11 @@ impl<'s> Source<'s> {
         query::document(self.reader, self.formation.0, self.formation.1, key)
     }
 
+    /// Like [`Source::head`], for a caller that reads documents in key order.
+    pub(super) fn next_head(&self, key: &DocumentKey) -> Result<Option<Document>, ReadError> {
+        query::document(&self.ahead, self.formation.0, self.formation.1, key)
+    }
+
     /// Returns a document at a time, or at the present; `None` if that wasn't kept or can't be decoded.
     pub(crate) fn version_as_of(
         &mut self,
@@ -124,8 +129,7 @@ impl<'s> Source<'s> {
     /// Returns the number of a document's top-level fields; `None` if it is gone or can't be decoded.
     pub fn key_count(&mut self, key: &DocumentKey) -> Result<Option<u64>, ReadError> {
         self.turn.get_mut().yield_if_due(YieldPoint::BetweenRows);
-        let (org, app) = self.formation;
-        let Some(head) = query::document(&self.ahead, org, app, key)? else { return Ok(None) };
+        let Some(head) = self.next_head(key)? else { return Ok(None) };
         let Some(version) = self.version(key, &head)? else { return Ok(None) };
         let json = version.json.as_deref().unwrap_or_default();
         let fields = serde_json::from_str::<BTreeMap<String, IgnoredAny>>(json);

@@ -75,9 +75,9 @@ fn all_pages_of_a_track_look_up_each_change_once_and_each_cursor_works_alone() {
             for range in [whole(clock, CHANGES, 0), whole(clock, 20, 400)] {
                 let reader = CountedRows::new(&rows, Space::ChangeIndex);
                 assert_eq!(track(&reader, range, || false).0, expected, "seed {seed}: {range:?}");
-                // A replay reads a change's row twice: for its sequence, and for its arrival.
+                // The whole history's rows are scanned once. Only those since the checkpoint are looked up, twice each.
                 let lookups = reader.count.get();
-                assert!(lookups <= 2 * (CHANGES + 3), "seed {seed}: {lookups} for {range:?}");
+                assert!(lookups <= CHANGES + 2 * 10, "seed {seed}: {lookups} for {range:?}");
             }
             let (steps, _) = track(&rows, whole(clock, 20, 90), || random(3) == 0);
             assert_eq!(steps, expected, "seed {seed}");
