@@ -228,7 +228,7 @@ fn has_events<J: Journal>(journal: &J, sink: &Sink, after: u64) -> bool {
     !journal.last_sequence(&sink.org_id).is_ok_and(|last| last <= after)
 }
 
-/// Reads and encodes one batch of the events after `after` and up to `end`, on a blocking thread. `replay` is kept for as long as events lack images.
+/// Reads and encodes one batch of the events after `after` and up to `end`, on a blocking thread. `replay` is kept until it is idle.
 async fn read<J: Journal>(
     journal: &Arc<J>,
     source: &Arc<Source>,
@@ -238,7 +238,7 @@ async fn read<J: Journal>(
 ) -> Result<Option<Batch>, BlockingReadError> {
     // Every feed wakes when any organization's journal grows.
     if !has_events(&**journal, &source.sink, after) {
-        *replay = None;
+        replay.take_if(|replay| replay.is_idle());
         return Ok(None);
     }
     let source = Arc::clone(source);
@@ -259,7 +259,11 @@ async fn read<J: Journal>(
         let mut wanted =
             events.iter().filter(|stored| source.wants(stored)).map(|stored| &stored.event);
         let mut replay = match kept {
-            Some(kept) if events.iter().any(|stored| stored.event.images.is_none()) => Some(kept),
+            Some(kept)
+                if !kept.is_idle() || events.iter().any(|stored| stored.event.images.is_none()) =>
+            {
+                Some(kept)
+            }
             _ if wanted.any(|event| source.renderer.wants_images(event)) => {
                 Some(Replay::through(journal, &source.sink, after)?)
             }

@@ -7,17 +7,22 @@
 mod patches;
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ReadError;
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{EventKind, Images, JournalEvent, Sink, SinkFilter, Splice};
+use tokio::time::Instant;
 
 use super::journal::Journal;
 use super::lanes::DocumentId;
 
 /// Maximum number of earlier events that are read to get to a sink's position. Delivery waits meanwhile.
 const LEAD_IN_EVENTS_MAX: u64 = 250_000;
+/// How long a replay is kept after the last event without images. A document that is too large for images has such an
+/// event with each change, and each would otherwise repeat the lead-in.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(600);
 /// Maximum total size of the documents that are tracked. Further documents count as unknown.
 const DOCUMENT_BYTES_MAX: usize = 256 << 20;
 /// A tracked document's approximate size in memory, besides its key and content.
@@ -29,6 +34,7 @@ pub(crate) struct Replay {
     filter: SinkFilter,
     documents: HashMap<DocumentId, Known>,
     bytes: usize,
+    needed_at: Instant,
 }
 
 /// A document as of one of its events.
@@ -47,7 +53,8 @@ impl Replay {
         through: u64,
     ) -> Result<Self, ReadError> {
         let filter = SinkFilter { kinds: None, ..sink.filter.clone() };
-        let mut replay = Self { filter, documents: HashMap::new(), bytes: 0 };
+        let mut replay =
+            Self { filter, documents: HashMap::new(), bytes: 0, needed_at: Instant::now() };
         let mut after = through.saturating_sub(LEAD_IN_EVENTS_MAX);
         while after < through {
             let events = journal.events(&sink.org_id, after)?;
@@ -61,12 +68,20 @@ impl Replay {
         Ok(replay)
     }
 
+    /// Whether no event has lacked images for a long time.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.needed_at.elapsed() >= IDLE_TIME_MAX
+    }
+
     /// Advances past the next event. Returns its images if it has none and they can be rebuilt.
     pub(crate) fn advance(&mut self, event: &JournalEvent) -> Option<Images> {
         if event.kind == EventKind::Presence
             || !self.filter.matches(&event.app_id, &event.document, event.kind)
         {
             return None;
+        }
+        if event.images.is_none() {
+            self.needed_at = Instant::now();
         }
         let id = (event.app_id.clone(), event.document.clone());
         let size = |known: &Known| {
