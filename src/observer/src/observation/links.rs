@@ -139,9 +139,14 @@ impl LinkStates {
 
     /// Marks the links that have an exchange for a document as ones that must be closed.
     pub(super) fn close_all_with(&mut self, document: &DocumentKey) {
+        self.closing.extend(self.with_exchange(document));
+    }
+
+    /// Returns the links that have an exchange about a document.
+    pub(super) fn with_exchange(&self, document: &DocumentKey) -> Vec<LinkId> {
         let involved =
             self.states.iter().filter(|(_, state)| state.exchanges.get(document).is_some());
-        self.closing.extend(involved.map(|(link, _)| *link));
+        involved.map(|(link, _)| *link).collect()
     }
 
     /// Takes the links that must be closed.

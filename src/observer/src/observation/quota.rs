@@ -16,7 +16,7 @@ use crate::document::replica::Replica;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
 use crate::moment::Moment;
-use crate::reply::LinkId;
+use crate::reply::{LinkId, Urgency};
 
 /// How often the room is counted while documents wait for it.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
@@ -89,7 +89,9 @@ impl<J: Journal> Observation<J> {
     pub(crate) fn over_quota(&mut self, document: &DocumentKey, now: Moment) {
         self.now = now;
         self.replicas.take(document);
+        let waiting = self.links.with_exchange(document);
         self.forget_exchanges(document);
+        waiting.into_iter().for_each(|link| self.park_on(link, document, Urgency::Live));
         // A replica that is loaded before the document's other items have settled might lack them.
         self.output.pause();
         self.quota.room = 0;

@@ -1,6 +1,6 @@
 //! Tests with the real pipeline that a device gets a reply only after its changes are committed.
 
-use automerge::sync::{State, SyncDoc};
+use automerge::sync::{Message, State, SyncDoc};
 use automerge::transaction::Transactable;
 use automerge::{ActorId, Automerge, ROOT};
 use peat_gateway_api_types::GapReason;
@@ -114,6 +114,9 @@ async fn documents_over_the_quota_are_not_proposed_and_have_their_own_gap() {
     harness.push("docs:rejected", &document);
     harness.submit().await;
     assert!(matches!(harness.settled().await[..], [Notice::OverQuota(_)]));
+    let replies = harness.observation.output.take_replies();
+    let parking = replies.iter().find(|reply| reply.document == key("docs:rejected")).unwrap();
+    assert_eq!(Message::decode(&parking.payload).unwrap().heads, [], "it acknowledges nothing");
 
     let message = everything(&document);
     for number in 0..10_100 {

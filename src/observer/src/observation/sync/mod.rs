@@ -110,14 +110,15 @@ impl<J: Journal> Observation<J> {
     pub(super) fn park(&mut self, handling: Handling, document: &DocumentKey, payload: &[u8]) {
         let message = chunks::catch_panic(|| Message::decode(payload));
         if message.is_ok_and(|message| !announcement(message, false, handling).is_reset()) {
-            let reply = SyncReply {
-                link: handling.source.link,
-                document: document.clone(),
-                payload: Exchange::probe().encode().into(),
-                urgency: urgency(handling),
-            };
-            self.output.reply_when_committed(0, reply);
+            self.park_on(handling.source.link, document, urgency(handling));
         }
+    }
+
+    /// Like [`Observation::park`], whatever the device has sent.
+    pub(super) fn park_on(&mut self, link: LinkId, document: &DocumentKey, urgency: Urgency) {
+        let payload = Exchange::probe().encode().into();
+        let reply = SyncReply { link, document: document.clone(), payload, urgency };
+        self.output.reply_when_committed(0, reply);
     }
 
     /// Replies that the gateway has what a device has announced.
