@@ -192,7 +192,7 @@ impl Node {
             store: store.clone(),
             peers: peers.clone(),
             leadership: leadership.clone(),
-            sent_commit,
+            sent_commit: sent_commit.clone(),
         };
         let core = Core {
             contact: Arc::new(LeaderContact::new()),
@@ -213,7 +213,7 @@ impl Node {
         };
         let parts = Arc::new(Parts {
             reads: ReadRounds::start(leader_state, finder),
-            writes: WriteQueues::open(&core, config.writes, &shutdown),
+            writes: WriteQueues::open(&core, config.writes, sent_commit, &shutdown),
             checks: Default::default(),
             forwarded: ProposalStreams::default(),
             credentials: Credentials { certificates, token: token.clone() },

@@ -10,8 +10,8 @@
 //! immediately.
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::raft::TypeConfig;
 
-/// How long a commit index waits for entries to piggyback on.
+/// How long a commit index waits for entries to piggyback on, unless they are expected later.
 const HOLD: Duration = Duration::from_millis(2);
 
 type Append = AppendEntriesRequest<TypeConfig>;
@@ -41,6 +41,8 @@ struct Positions {
     /// Commits up to this index are sent without delay.
     needed: AtomicU64,
     more_needed: Arc<Notify>,
+    /// By when the next group commit has sent its entries, if no client waits for the commits until then.
+    entries_expected_by: Mutex<Option<Instant>>,
 }
 
 impl SentCommitIndex {
@@ -57,6 +59,17 @@ impl SentCommitIndex {
     pub(crate) fn need(&self, index: u64) {
         self.0.needed.fetch_max(index, Ordering::SeqCst);
         self.0.more_needed.notify_waiters();
+    }
+
+    /// Lets commits wait for entries that are expected by this time.
+    pub(crate) fn expect_entries(&self, by: Option<Instant>) {
+        *self.0.entries_expected_by.lock().unwrap_or_else(PoisonError::into_inner) = by;
+    }
+
+    fn held_until(&self) -> Instant {
+        let expected = *self.0.entries_expected_by.lock().unwrap_or_else(PoisonError::into_inner);
+        let soon = Instant::now() + HOLD;
+        expected.map_or(soon, |by| by.max(soon))
     }
 
     fn is_needed(&self, request: &Append) -> bool {
@@ -95,12 +108,12 @@ impl<S: Stream> PiggybackCommits<S> {
             // The newer request keeps the deadline of the request that it replaces.
             Some(held) => held.request = request,
             None => {
-                let until = Instant::now() + HOLD;
+                let until = self.sent.held_until();
                 // The subscription precedes the check in `poll_release`, so no call of `SentCommitIndex::need`
                 // is missed.
                 let needed = Box::pin(self.sent.0.more_needed.clone().notified_owned());
                 self.held = Some(Held { request, until, needed });
-                if self.timer.is_elapsed() {
+                if self.timer.is_elapsed() || until < self.timer.deadline() {
                     self.timer.as_mut().reset(until);
                 }
             }
@@ -201,6 +214,26 @@ mod tests {
         let second = sent.next().await.unwrap();
         assert_eq!((second.entries.len(), committed(&second)), (0, 7));
         assert!((HOLD..HOLD * 2).contains(&started.elapsed()), "{:?}", started.elapsed());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn commit_index_waits_for_the_next_group_commit_unless_a_read_or_a_client_does() {
+        let (requests, commit_index, mut sent) = stream();
+        let later = Duration::from_millis(50);
+        let started = Instant::now();
+        commit_index.expect_entries(Some(started + later));
+        requests.send(request(0, 5)).await.unwrap();
+        assert!(sent.next().await.is_some() && started.elapsed() >= later);
+
+        let started = Instant::now();
+        commit_index.expect_entries(Some(started + later));
+        requests.send(request(0, 6)).await.unwrap();
+        let (next, ()) = tokio::join!(sent.next(), async { commit_index.need(6) });
+        assert_eq!((committed(&next.unwrap()), started.elapsed()), (6, Duration::ZERO));
+
+        commit_index.expect_entries(None);
+        requests.send(request(0, 7)).await.unwrap();
+        assert!(sent.next().await.is_some() && started.elapsed() < HOLD * 2);
     }
 
     #[tokio::test(start_paused = true)]

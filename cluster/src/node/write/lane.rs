@@ -24,12 +24,14 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::attempt::Attempt;
+use super::group_commit::GroupCommits;
 use super::spans;
 use super::stamps::Stamps;
 use crate::node::core::clocks::Clocks;
 use crate::node::core::{Core, Raft};
 use crate::raft::{LogCommand, TypeConfig};
 use crate::request::Committed;
+use crate::transport::commits::SentCommitIndex;
 use crate::transport::peers::Peers;
 
 /// Maximum number of commands waiting for Raft to accept them. `propose` holds a permit for each, so the lane
@@ -40,6 +42,8 @@ pub(crate) const LANE_COMMANDS_MAX: usize = 16_384;
 const QUORUM_WAIT_MAX: Duration = Duration::from_millis(100);
 /// Maximum number of commands that share one timestamp.
 const STAMP_BATCH: usize = 512;
+/// How long after a client's write the followers learn of all commits promptly, so that the client can read it there.
+const PROMPT_TIME: Duration = Duration::from_secs(1);
 
 struct Waiting {
     envelope: Bytes,
@@ -49,6 +53,11 @@ struct Waiting {
 }
 
 impl Waiting {
+    /// Whether the command is a leader task's, for which no client waits.
+    fn is_leader_work(&self) -> bool {
+        self.leader.is_some()
+    }
+
     /// Submits the command to Raft.
     ///
     /// # Errors
@@ -87,11 +96,11 @@ pub(crate) struct ProposalLane {
 
 impl ProposalLane {
     /// Opens the lane, which closes when the last clone is dropped or Raft shuts down.
-    pub(crate) fn open(core: &Core) -> Self {
+    pub(crate) fn open(core: &Core, groups: Arc<GroupCommits>, sent: SentCommitIndex) -> Self {
         let (commands, waiting) = mpsc::channel(LANE_COMMANDS_MAX);
         let raft = core.raft.clone();
         let clocks = core.clocks.clone();
-        tokio::spawn(run(raft.clone(), waiting, Stamps::new(core)));
+        tokio::spawn(run(raft.clone(), waiting, Stamps::new(core), groups, sent));
         Self { commands, raft, clocks, peers: core.peers.clone() }
     }
 
@@ -148,9 +157,22 @@ impl ProposalLane {
     }
 }
 
-async fn run(raft: Raft, mut waiting: mpsc::Receiver<Waiting>, mut stamps: Stamps) {
+async fn run(
+    raft: Raft,
+    mut waiting: mpsc::Receiver<Waiting>,
+    mut stamps: Stamps,
+    groups: Arc<GroupCommits>,
+    sent: SentCommitIndex,
+) {
     let mut batch = Vec::with_capacity(STAMP_BATCH);
+    let mut prompt_until = Instant::now();
     while waiting.recv_many(&mut batch, STAMP_BATCH).await > 0 {
+        gather(&mut batch, &mut waiting, &groups).await;
+        let now = Instant::now();
+        if !batch.iter().all(Waiting::is_leader_work) {
+            prompt_until = now + PROMPT_TIME;
+        }
+        sent.expect_entries(groups.next_entries_by(now).filter(|_| now >= prompt_until));
         let Some(time_ms) = stamps.next(&raft).await else {
             batch.drain(..).for_each(Waiting::reject);
             continue;
@@ -160,6 +182,27 @@ async fn run(raft: Raft, mut waiting: mpsc::Receiver<Waiting>, mut stamps: Stamp
             if command.submit(&raft, time_ms).await.is_err() {
                 return;
             }
+        }
+    }
+}
+
+/// Adds the other commands of a group commit to its first ones, which would otherwise get a round of their own. A client's
+/// command ends the wait.
+async fn gather(
+    batch: &mut Vec<Waiting>,
+    waiting: &mut mpsc::Receiver<Waiting>,
+    groups: &GroupCommits,
+) {
+    let mut recorded = 0;
+    loop {
+        let arrived = &batch[recorded..];
+        let members = arrived.iter().filter(|command| command.is_leader_work()).count();
+        let deadline = groups.record_arrivals(members, Instant::now());
+        let Some(deadline) = deadline.filter(|_| members == arrived.len()) else { return };
+        recorded = batch.len();
+        let more = waiting.recv_many(batch, STAMP_BATCH - recorded);
+        if !matches!(tokio::time::timeout_at(deadline, more).await, Ok(1..)) {
+            return;
         }
     }
 }

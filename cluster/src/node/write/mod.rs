@@ -10,6 +10,7 @@ pub(super) mod spans;
 mod stamps;
 pub(super) mod streams;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -29,6 +30,7 @@ use crate::config::WriteLimits;
 use crate::error::ProposeError;
 use crate::node::roles::RoleWatch;
 use crate::request::Committed;
+use crate::transport::commits::SentCommitIndex;
 use attempt::Attempt;
 use fairness::{FairPermits, WriteCounts, organization};
 use forward::Forwarder;
@@ -49,18 +51,24 @@ pub(crate) struct WriteQueues {
     permits: FairPermits,
     pub(crate) apply_lag_max: u64,
     leader_proposals: Semaphore,
-    pub(crate) group_commits: GroupCommits,
+    pub(crate) group_commits: Arc<GroupCommits>,
 }
 
 impl WriteQueues {
-    pub(super) fn open(core: &Core, limits: WriteLimits, shutdown: &CancellationToken) -> Self {
+    pub(super) fn open(
+        core: &Core,
+        limits: WriteLimits,
+        sent_commit: SentCommitIndex,
+        shutdown: &CancellationToken,
+    ) -> Self {
+        let group_commits = Arc::<GroupCommits>::default();
         Self {
-            lane: ProposalLane::open(core),
+            lane: ProposalLane::open(core, group_commits.clone(), sent_commit),
             forwarder: Forwarder::new(core.raft.clone(), shutdown.clone()),
             permits: FairPermits::new(limits),
             apply_lag_max: limits.apply_lag_max,
             leader_proposals: Semaphore::new(LEADER_PROPOSALS_MAX),
-            group_commits: GroupCommits::default(),
+            group_commits,
         }
     }
 
@@ -191,9 +199,6 @@ impl Proposals<'_> {
         let fence = envelope.command.fence().ok_or(ProposeError::NotLeader)?;
         self.versions.admit(&envelope.command).await?;
         let bytes = encode(envelope)?;
-        // The other members of a group commit encode their commands meanwhile. Consensus runs on its own thread, and
-        // would otherwise start a round with the first command alone.
-        tokio::task::yield_now().await;
         #[cfg(any(test, feature = "mutants"))]
         if is_injected(Bug::OldEpochAccepted) {
             return match self.attempt(bytes, Instant::now() + timeout).await {

@@ -156,6 +156,7 @@ impl Compactor {
             Rewrite::NotDue => return Ok(()),
             Rewrite::Checkpoint(checkpoint) => {
                 self.paused_until = Some(CHECKPOINTS.reserve(Instant::now()));
+                sleep_until(proposer.journal.join_group_commit()).await;
                 return store(proposer, target, checkpoint).await;
             }
             Rewrite::NotMaterialized { base_sequence } => base_sequence,
