@@ -1,11 +1,13 @@
 //! Reads the streams of a link, and queues their frames within its memory limits.
 
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use iroh::endpoint::{Connection, RecvStream};
 use tokio::sync::{Semaphore, mpsc};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::held::HeldStreams;
@@ -18,7 +20,6 @@ use crate::link_stats::{Expected, Traffic};
 use crate::reservation::{RESERVED_BYTES_MIN, Reserve};
 
 /// The queue and the limits that all stream readers of a link share.
-#[derive(Clone)]
 pub(super) struct Inbound {
     pub(super) limits: FrameLimits,
     pub(super) large: Arc<Semaphore>,
@@ -29,35 +30,44 @@ pub(super) struct Inbound {
 }
 
 /// Reads every stream of a connection until it closes. The number of readers is bounded, by QUIC for the
-/// peer's streams and by permits for outbound streams.
+/// peer's streams and by permits for outbound streams. They share this task, and one that waits blocks no other.
 pub(super) async fn read_all(
     connection: Connection,
     inbound: Inbound,
     mut own_streams: mpsc::Receiver<Stream>,
 ) {
-    let mut readers = JoinSet::new();
-    let held = Arc::clone(&inbound.held);
+    let mut readers = FuturesUnordered::new();
     // On its own task, because this loop runs several times per frame.
     tokio::spawn(ignore_heartbeats(connection.clone()));
+    // Both outlive an iteration, because creating them anew takes a lock each.
+    let mut accepted = pin!(connection.accept_bi());
+    let mut closing = pin!(sleep_until(Instant::now()));
     loop {
-        let due_at = held.due_at();
+        let due_at = inbound.held.due_at();
+        // Most streams are closed by the next frame, so the timer is postponed only once it has fired.
+        if let Some(due_at) = due_at.filter(|at| closing.is_elapsed() || *at < closing.deadline()) {
+            closing.as_mut().reset(due_at);
+        }
         tokio::select! {
-            accepted = connection.accept_bi() => {
-                let Ok((send, receive)) = accepted else { break };
-                let stream = Stream { send, receive, permit: None };
-                readers.spawn(inbound.clone().read_stream(stream));
+            biased;
+            Some(stream) = own_streams.recv() => readers.push(inbound.read_stream(stream)),
+            () = &mut closing, if due_at.is_some() => {
+                if inbound.held.due_at().is_some_and(|at| at <= Instant::now()) {
+                    inbound.held.close();
+                }
             }
-            Some(stream) = own_streams.recv() => {
-                readers.spawn(inbound.clone().read_stream(stream));
+            opened = &mut accepted => {
+                let Ok((send, receive)) = opened else { break };
+                readers.push(inbound.read_stream(Stream { send, receive, permit: None }));
+                accepted.set(connection.accept_bi());
             }
-            () = until(due_at) => held.close(),
-            Some(_) = readers.join_next() => {}
+            // Last, so that a long batch can't keep new streams from being accepted.
+            Some(()) = readers.next() => {}
         }
     }
     // Complete frames are still delivered. The readers then exit, because their streams have failed.
-    drop(inbound);
-    while readers.join_next().await.is_some() {}
-    held.close();
+    while readers.next().await.is_some() {}
+    inbound.held.close();
 }
 
 /// Stops the peer's unidirectional streams until the connection closes.
@@ -65,14 +75,6 @@ async fn ignore_heartbeats(connection: Connection) {
     while let Ok(mut heartbeats) = connection.accept_uni().await {
         // The stream was just opened and nothing else holds it, so it can be stopped.
         drop(heartbeats.stop(0_u32.into()));
-    }
-}
-
-/// Sleeps until `deadline`, or indefinitely if it is `None`.
-async fn until(deadline: Option<Instant>) {
-    match deadline {
-        Some(deadline) => sleep_until(deadline).await,
-        None => std::future::pending().await,
     }
 }
 
@@ -99,7 +101,7 @@ impl From<FrameError> for Ended {
 
 impl Inbound {
     /// Reads one stream until it ends or fails, or the receiver is dropped.
-    async fn read_stream(self, mut stream: Stream) {
+    async fn read_stream(&self, mut stream: Stream) {
         let ended = self.read_frames(&mut stream.receive).await;
         match ended {
             // Delivery fails only if the link's receiver was dropped.
