@@ -63,8 +63,9 @@ use crate::{BenchArguments, REST, table};
 const FALLBACK_CHANGES_PER_SECOND: f64 = 500.0;
 /// Maximum number of devices in a formation, which is the gateway's limit for static peers.
 const FORMATION_DEVICES_MAX: usize = 64;
-/// How long the load runs before it is measured, so that caches are filled and Node.js has compiled its code.
-const WARM_UP: Duration = Duration::from_secs(5);
+/// How long the load runs before it is measured, so that the devices' first checks have ended, caches are filled, and
+/// Node.js has compiled its code.
+const WARM_UP: Duration = Duration::from_secs(20);
 /// How many times less often devices write in the row `fleet/infrequent`.
 const INFREQUENT_DIVISOR: f64 = 5.0;
 

@@ -76,6 +76,11 @@ pub(super) async fn fill(directory: &Path, documents: usize) -> anyhow::Result<C
         send(&cluster.hosts[0], Request::json("POST", suspend, "")).await?;
     }
     write_audit_entries(&cluster.hosts[0], documents).await?;
+    // Otherwise the small site would read everything from memtables, and only the large one from its files.
+    for node in 0..cluster.hosts.len() {
+        cluster.servers.stop(node).await?;
+        cluster.start().await?;
+    }
     Ok(cluster)
 }
 

@@ -15,6 +15,7 @@ mod site;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use anyhow::ensure;
 use peat_gateway_cli::tool::write;
 use serde_json::{Value, json};
 
@@ -50,24 +51,29 @@ type Costs = Vec<(&'static str, Cost)>;
 /// # Errors
 /// A node or a command fails, a result is incomplete, or the results can't be written.
 pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
+    let mut failures = Vec::new();
     let measure = async |directory: &Path| {
         let [few, many] = if arguments.quick { QUICK_SIZES } else { SIZES };
-        let small = measure_size(arguments, directory, few).await?;
-        let large = measure_size(arguments, directory, many).await?;
+        let small = measure_size(arguments, directory, few, &mut failures).await?;
+        let large = measure_size(arguments, directory, many, &mut failures).await?;
         rows(&small, &large)
     };
-    arguments.run_suite("scaling", measure).await
+    arguments.run_suite("scaling", measure).await?;
+    ensure!(failures.is_empty(), "could not measure these rows:\n{}", failures.join("\n"));
+    Ok(())
 }
 
 async fn measure_size(
     arguments: &BenchArguments,
     directory: &Path,
     documents: usize,
+    failures: &mut Vec<String>,
 ) -> anyhow::Result<Costs> {
     eprintln!("filling a cluster with {documents} documents");
     let mut site = Site::new(arguments, data::fill(directory, documents).await?, directory).await?;
     reads::measure(&mut site, documents).await?;
     Box::pin(jobs::measure(&mut site, documents)).await?;
+    failures.append(&mut site.failures);
     Ok(site.costs)
 }
 
@@ -78,7 +84,8 @@ fn rows(small: &Costs, large: &Costs) -> anyhow::Result<Vec<Value>> {
         "ROW", "SMALL MS", "LARGE MS", "GROWTH", "CPU MS"
     ))?;
     let mut rows = Vec::new();
-    for ((name, small), (_, large)) in small.iter().zip(large) {
+    for (name, small) in small {
+        let Some(large) = by_name.get(name) else { continue };
         let growth = large.ms / small.ms;
         let mut row = json!({
             "name": format!("scaling/{name}"), "unit": "ms", "ours": large.ms, "theirs": small.ms,

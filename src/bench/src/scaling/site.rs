@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Instant;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use peat_gateway_cli::tool::gateway_command;
 
 use crate::BenchArguments;
@@ -24,6 +24,8 @@ pub(super) struct Cost {
 pub(super) struct Site<'a> {
     pub(super) arguments: &'a BenchArguments,
     pub(super) costs: Vec<(&'static str, Cost)>,
+    /// Why the other selected rows have no cost.
+    pub(super) failures: Vec<String>,
     /// The working directory of commands.
     pub(super) directory: PathBuf,
     pub(super) cluster: Cluster,
@@ -39,10 +41,18 @@ impl<'a> Site<'a> {
     ) -> anyhow::Result<Self> {
         let follower = (cluster.leader().await? + 1) % cluster.hosts.len();
         let host = cluster.hosts[follower].clone();
-        Ok(Self { arguments, costs: Vec::new(), directory: directory.to_owned(), cluster, host })
+        Ok(Self {
+            arguments,
+            costs: Vec::new(),
+            failures: Vec::new(),
+            directory: directory.to_owned(),
+            cluster,
+            host,
+        })
     }
 
     /// Records the median cost of `times` runs, which start once the nodes are idle. Does nothing if the row isn't selected.
+    /// A failure is recorded too, so that it doesn't discard the other rows.
     pub(super) async fn measure(
         &mut self,
         name: &'static str,
@@ -59,7 +69,11 @@ impl<'a> Site<'a> {
         for _ in 0..times {
             let cpu_before = self.cluster.servers.cpu_seconds();
             let started = Instant::now();
-            operation(self).await.with_context(|| format!("could not measure {name}"))?;
+            if let Err(error) = operation(self).await {
+                eprintln!("  {name} failed: {error:#}");
+                self.failures.push(format!("{name}: {error:#}"));
+                return self.cluster.servers.check();
+            }
             let ms = started.elapsed().as_secs_f64() * 1e3;
             let cpu_ms = (self.cluster.servers.cpu_seconds() - cpu_before) * 1e3;
             costs.push(Cost { ms, cpu_ms });
