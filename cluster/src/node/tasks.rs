@@ -159,7 +159,7 @@ impl Tasks<'_> {
             let core = parts.shared_core();
             let tasks = join4(
                 database::watch(&core, stall, scrub),
-                database::compact_in_turn(&core),
+                database::pace_compactions(&core),
                 database::reclaim(&core),
                 parts.snapshots.watch(),
             );

@@ -112,7 +112,7 @@ fn threshold(node_id: u64, membership: &StoredMembership) -> Option<usize> {
 }
 
 /// Returns a node's position among the voters, counted from 1; `None` for a non-voter.
-pub(super) fn rank(node_id: u64, membership: &StoredMembership) -> Option<usize> {
+fn rank(node_id: u64, membership: &StoredMembership) -> Option<usize> {
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     Some(voters.iter().position(|voter| *voter == node_id)? + 1)
 }

@@ -19,6 +19,7 @@ use rocksdb::{
 };
 use rustix::process::{Resource, getrlimit};
 
+use super::compaction_pace::CompactionPace;
 use super::directory::DirectoryLock;
 use super::error::StoreError;
 use super::quarantine::CorruptionSignal;
@@ -73,6 +74,11 @@ const BACKGROUND_JOBS_MAX: i32 = 2;
 /// overlapping files, which is nearly all of them when writes are scattered. Each uncompacted file adds
 /// one filter check to a read.
 pub(super) const NEW_FILES_MERGED: i32 = 8;
+/// Number of level-0 SST files from which compactions run without pauses.
+pub(super) const NEW_FILES_URGENT: i32 = 14;
+/// The numbers at which RocksDB slows down and stops writes. They are as far from that as its defaults are from the trigger.
+const NEW_FILES_SLOWING: i32 = NEW_FILES_URGENT + 12;
+const NEW_FILES_STOPPING: i32 = NEW_FILES_URGENT + 28;
 /// Share of deletions at which an SST file of documents is compacted right away. Otherwise, the space of a
 /// trimmed history would stay in use until later writes push the deletions down to its level. Steady
 /// trimming deletes at most half of the keys that are written, and is left to the regular compactions.
@@ -203,6 +209,7 @@ pub(super) struct ColumnOptions {
     cache: Cache,
     /// Whether the last level of changes and events is compressed with Zstandard, which a rollback couldn't read.
     uses_zstd: Arc<AtomicBool>,
+    pub(super) pace: CompactionPace,
 }
 
 impl ColumnOptions {
@@ -211,6 +218,7 @@ impl ColumnOptions {
         Self {
             cache: Cache::new_hyper_clock_cache(BLOCK_CACHE_BYTES, 0),
             uses_zstd: Arc::default(),
+            pace: CompactionPace::default(),
         }
     }
 
@@ -252,6 +260,9 @@ impl ColumnOptions {
         options.set_write_buffer_size(MEMTABLE_BYTES);
         options.set_max_write_buffer_number(MEMTABLES_MAX);
         options.set_level_zero_file_num_compaction_trigger(NEW_FILES_MERGED);
+        options.set_level_zero_slowdown_writes_trigger(NEW_FILES_SLOWING);
+        options.set_level_zero_stop_writes_trigger(NEW_FILES_STOPPING);
+        options.set_compaction_filter_factory(self.pace.clone());
         // New files are soon rewritten by compaction, so compressing them would double the work.
         options.set_compression_per_level(&[DBCompressionType::None, DBCompressionType::Lz4]);
         if generation_of(column).is_some() {

@@ -21,14 +21,14 @@
 //!   detecting corruption and taking the directory out of service. `remains`: what a corrupt one still reveals.
 //! * `flusher`: group commit. `log`, `reader`, `cache`, `log_files`, `segments`: the log. `machine`, `rows`:
 //!   apply. `persist`: flushing rows so that the log can be purged.
-//! * `flush_stagger`, `compaction_stagger`: keeping the nodes' background work apart.
+//! * `flush_stagger`, `compaction_pace`: keeping background work from delaying changes.
 //! * `snapshot`: send, receive, install. `restore`: building a new cluster's directory from an old state.
 
 mod applier;
 mod cache;
 pub(crate) mod changes;
 mod checkpoints;
-mod compaction_stagger;
+mod compaction_pace;
 mod core;
 mod directory;
 mod error;

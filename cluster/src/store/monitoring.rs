@@ -4,12 +4,14 @@ use std::io;
 
 use peat_gateway_host::problems::Diagnosis;
 use peat_gateway_state::ids::Hash32;
-use rocksdb::properties::{BACKGROUND_ERRORS, IS_WRITE_STOPPED};
+use rocksdb::properties::{BACKGROUND_ERRORS, IS_WRITE_STOPPED, num_files_at_level};
 use tokio::sync::watch;
 
 use super::Store;
 use super::error::StoreError;
+use super::flush_stagger::largest;
 use super::flusher::MarkChange;
+use super::layout::NEW_FILES_URGENT;
 use super::log_metadata::LogWrite;
 
 /// Minimum number of bytes between two samples of [`Store::measure_log`].
@@ -39,6 +41,15 @@ pub(crate) struct SizeMark {
 }
 
 impl Store {
+    /// Sets how long compactions pause, from the number of new SST files. They don't if the node `needs_space`, or if
+    /// that number can't be read. Blocks.
+    pub(crate) fn pace_compactions(&self, needs_space: bool) {
+        let generation = self.view().position().generation;
+        let files = largest(&self.core.database, &num_files_at_level(0), generation);
+        let spare = files.map_or(0, |files| (NEW_FILES_URGENT as u64).saturating_sub(files));
+        self.core.columns.pace.set(if needs_space { 0 } else { spare });
+    }
+
     /// Reads the state of RocksDB's flushes and compactions. Blocks.
     ///
     /// # Errors

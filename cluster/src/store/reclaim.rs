@@ -8,6 +8,7 @@ use std::sync::PoisonError;
 
 use peat_gateway_state::{Family, Space};
 use rocksdb::properties::CUR_SIZE_ALL_MEM_TABLES;
+use rocksdb::{BottommostLevelCompaction, CompactOptions};
 
 use super::Store;
 use super::error::StoreError;
@@ -108,6 +109,9 @@ impl Store {
         }
         database.flush_memtables(generation, true)?;
         self.persistence.turns.begin();
+        // The filter that paces compactions removes nothing, so it is no reason to rewrite the last level again.
+        let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::Skip);
         // Deleted owners come first, because the other ranges may need the space that they free.
         let mut ranges: Vec<Range> = garbage.ranges.into_values().collect();
         ranges.sort_by_key(|range| !range.is_released);
@@ -123,7 +127,9 @@ impl Store {
             if is_full {
                 limit(COMPACTION_BYTES_MAX[0])?;
             }
-            database.db.compact_range_cf(&column, Some(first), Some(last));
+            let compact =
+                || database.db.compact_range_cf_opt(&column, Some(first), Some(last), &options);
+            self.core.columns.pace.without_pauses(compact);
             if is_full {
                 limit(COMPACTION_BYTES_MAX[1])?;
             }

@@ -23,8 +23,6 @@ const STALLS_MAX: u32 = 5;
 const ERROR_ALARM_TIME: Duration = Duration::from_secs(60);
 /// Minimum pause between compactions on a full disk.
 const RECLAIM_PAUSE_MIN: Duration = Duration::from_secs(3);
-/// Interval between checks of whether a compaction is due.
-const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Keeps `storage_stalled` and `storage_error` up to date. Never returns.
 pub(crate) async fn watch(core: &SharedCore, stall: Duration, scrub: ScrubTrigger) {
@@ -70,32 +68,19 @@ pub(crate) async fn watch(core: &SharedCore, stall: Duration, scrub: ScrubTrigge
     }
 }
 
-/// Compacts new SST files in this node's turn. Never returns.
-pub(crate) async fn compact_in_turn(core: &Core) {
-    let delay = async || {
-        let store = core.store.clone();
-        blocking(move || store.compaction_delay()).await.ok()?.ok()?
-    };
-    let set_early = async |is_on| {
-        let store = core.store.clone();
-        if let Ok(Err(error)) = blocking(move || store.set_early_compaction(is_on)).await {
-            // RocksDB then compacts at one trigger or the other, which affects only the timing.
-            tracing::debug!(error = chain(&error), "could not stagger a compaction");
-        }
-    };
+/// Keeps the pauses of compactions up to date. Never returns.
+pub(crate) async fn pace_compactions(core: &Core) {
     loop {
-        sleep(COMPACTION_CHECK_INTERVAL).await;
-        let Some(turn) = delay().await else { continue };
-        sleep(turn).await;
-        if delay().await.is_none() || core.health.has(AlarmKind::NoSpace) {
-            continue;
-        }
-        set_early(true).await;
-        while delay().await.is_some() {
-            sleep(COMPACTION_CHECK_INTERVAL).await;
-        }
-        set_early(false).await;
+        sleep(INTERVAL).await;
+        let store = core.store.clone();
+        let needs_space = needs_space(core);
+        drop(blocking(move || store.pace_compactions(needs_space)).await);
     }
+}
+
+fn needs_space(core: &Core) -> bool {
+    core.health.has(AlarmKind::NoSpace)
+        || core.health.needs_space.load(std::sync::atomic::Ordering::Relaxed)
 }
 
 /// Compacts the rows of deleted organizations and formations, and all deleted rows while the disk is nearly full. Never
@@ -103,8 +88,7 @@ pub(crate) async fn compact_in_turn(core: &Core) {
 pub(crate) async fn reclaim(core: &Core) {
     loop {
         sleep(INTERVAL).await;
-        let is_full = core.health.has(AlarmKind::NoSpace)
-            || core.health.needs_space.load(std::sync::atomic::Ordering::Relaxed);
+        let is_full = needs_space(core);
         let Some(garbage) = core.store.take_garbage(is_full) else { continue };
         // A compaction keeps every row that a view still shows, such as that of a backup.
         while core.store.is_in_use(&garbage) {

@@ -1,4 +1,4 @@
-//! Nodes that apply the same rows flush and compact them at different times.
+//! Nodes that apply the same rows flush them at different times, and compact them slowly while they can.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,13 +9,13 @@ use peat_gateway_state::command::CreateOrganization;
 use peat_gateway_state::ids::DISPLAY_NAME_BYTES_MAX;
 use peat_gateway_state::record::OrganizationQuotas;
 use peat_gateway_state::{Command, Family};
-use rocksdb::properties::CUR_SIZE_ACTIVE_MEM_TABLE;
+use rocksdb::IteratorMode;
+use rocksdb::properties::{CUR_SIZE_ACTIVE_MEM_TABLE, num_files_at_level};
 
 use super::{apply, command, initialize, open, organization_id};
 use crate::raft::Entry;
 use crate::store::Store;
-use crate::store::compaction_stagger::NEW_FILES_DUE;
-use crate::store::layout::{MEMTABLE_BYTES, state_column};
+use crate::store::layout::{MEMTABLE_BYTES, NEW_FILES_MERGED, NEW_FILES_URGENT, state_column};
 use crate::wire::stored::log_id;
 
 /// Number of organizations created between size checks, which is about a megabyte.
@@ -77,21 +77,38 @@ async fn voters_stagger_their_first_memtable_flush_and_flush_later_ones_when_ful
 }
 
 #[tokio::test]
-async fn voters_with_the_same_files_compact_them_in_turn() {
-    for rank in 0..3 {
-        let data = tempfile::tempdir().unwrap();
-        let store = voter(data.path(), rank).await;
-        for index in (3..).take(NEW_FILES_DUE as usize) {
-            assert_eq!(store.compaction_delay().unwrap(), None);
-            apply(&mut store.machine(), [create(index)]).await;
-            store.core.database.flush_memtables(0, true).unwrap();
-        }
-        assert_eq!(store.compaction_delay().unwrap(), Some(Duration::from_secs(10 * (rank + 1))));
-        store.set_early_compaction(true).unwrap();
-        let started = Instant::now();
-        while store.compaction_delay().unwrap().is_some() {
-            assert!(started.elapsed() < Duration::from_secs(60), "nothing was compacted");
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+async fn compactions_pause_less_as_files_pile_up_and_never_if_space_or_a_caller_needs_them() {
+    let data = tempfile::tempdir().unwrap();
+    let store = voter(data.path(), 0).await;
+    let database = &store.core.database;
+    let pace = &store.core.columns.pace;
+    let column = database.column(&state_column(Family::Records, 0)).unwrap();
+    let files = || database.db.property_int_value_cf(&column, num_files_at_level(0)).unwrap();
+    let hold =
+        |is_held| database.db.set_options_cf(&column, &[("disable_auto_compactions", is_held)]);
+    hold("true").unwrap();
+    let mut pauses = Vec::new();
+    for index in (3..).take(NEW_FILES_URGENT as usize) {
+        apply(&mut store.machine(), [create(index)]).await;
+        database.flush_memtables(0, true).unwrap();
+        store.pace_compactions(true);
+        assert_eq!(pace.pause(), Duration::ZERO);
+        store.pace_compactions(false);
+        assert_eq!(pace.without_pauses(|| pace.pause()), Duration::ZERO);
+        pauses.push(pace.pause());
     }
+    let from_trigger = &pauses[NEW_FILES_MERGED as usize - 1..];
+    assert!(from_trigger.is_sorted_by(|one, next| one > next), "{pauses:?}");
+    assert_eq!(pauses.last(), Some(&Duration::ZERO));
+
+    let rows = || database.db.iterator_cf(&column, IteratorMode::Start).count();
+    let before = rows();
+    pace.set(u64::MAX);
+    hold("false").unwrap();
+    let started = Instant::now();
+    while files() >= Some(NEW_FILES_MERGED as u64) {
+        assert!(started.elapsed() < Duration::from_secs(60), "nothing was compacted");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert_eq!(rows(), before);
 }
