@@ -18,11 +18,10 @@ use crate::pipeline::Tail;
 /// The tables in which a Postgres sink has a row for each document.
 const TABLES: [&str; 2] = ["events", "documents"];
 /// The jobs that a single command waits for.
-const COMMANDS: [(&str, &str); 7] = [
+const COMMANDS: [(&str, &str); 6] = [
     ("snapshot/save", "snapshot save cluster.snapshot"),
     ("snapshot/inspect", "snapshot inspect cluster.snapshot"),
     ("snapshot/restore", "snapshot restore cluster.snapshot --data-dir restored"),
-    ("formations/rewrap", "keys rewrap --rate 10000"),
     ("formations/diff", "diff -f many.yaml"),
     ("devices/import", "enrollment import field devices.csv --org long --label team"),
     ("devices/tokens", "enrollment import field devices.csv --org long --results tokens.csv"),
