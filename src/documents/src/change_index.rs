@@ -9,8 +9,6 @@ use peat_gateway_state::{ReadError, Reader, Space, keys};
 
 use crate::LoadedDocument;
 
-/// Maximum number of rows that are read per change of the history. The index also has the changes of replaced histories.
-const ROWS_PER_CHANGE_MAX: usize = 2;
 /// Maximum number of rows in memory.
 const ROWS_MAX: usize = 128 << 10;
 
@@ -24,8 +22,9 @@ pub(crate) struct ChangeIndex<'r> {
 impl<'r> ChangeIndex<'r> {
     pub(crate) fn read(document: &LoadedDocument<'r>) -> Result<Self, ReadError> {
         let LoadedDocument { reader, org, app, key, .. } = document;
-        let retained = document.change_count().saturating_sub(document.trimmed_changes);
-        let rows_max = (ROWS_PER_CHANGE_MAX * retained).min(ROWS_MAX);
+        // The index also has the changes of replaced histories, so the scan is limited to one row per byte of this one.
+        // A listing doesn't load the state, which has the number of changes.
+        let rows_max = document.record.bytes.min(ROWS_MAX as u64) as usize;
         let (start, end) = keys::document_range(org, app, key);
         let mut rows = HashMap::new();
         reader.scan(Space::ChangeIndex, &start, &end, false, &mut |key, value| {

@@ -112,6 +112,8 @@ fn store(changes: &[Change], layout: Layout) -> MemoryRows {
     let part = keys::document_base(&org, &app, &key, 0);
     record.base_sequence = in_base as u64;
     record.base_parts = 1;
+    // The same in every layout, so that their responses are equal.
+    record.bytes = changes.iter().map(|change| change.raw_bytes().len() as u64).sum();
     rows.insert((Space::DocumentBase, part.clone()), base);
     if let Some(count) = layout.checkpoint {
         let through = count as u64;
