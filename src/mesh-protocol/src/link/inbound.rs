@@ -39,7 +39,7 @@ pub(super) async fn read_all(
     let mut readers = FuturesUnordered::new();
     // On its own task, because this loop runs several times per frame.
     tokio::spawn(ignore_heartbeats(connection.clone()));
-    // Both outlive an iteration, because creating them anew takes a lock each.
+    // Both outlive an iteration, because creating either takes a lock.
     let mut accepted = pin!(connection.accept_bi());
     let mut closing = pin!(sleep_until(Instant::now()));
     loop {
