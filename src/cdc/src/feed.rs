@@ -326,3 +326,26 @@ pub(crate) fn batch(
     }
     Some(Batch { deliveries, through: last, lacks_images: false, backfilled: None })
 }
+
+#[cfg(test)]
+mod tests {
+    use peat_gateway_state::record::SinkKind;
+
+    use super::*;
+    use crate::tests::{MemoryJournal, source};
+
+    #[tokio::test(start_paused = true)]
+    async fn replay_is_kept_after_the_feed_has_caught_up_and_released_once_it_is_idle() {
+        let journal = Arc::new(MemoryJournal::new());
+        let sink = journal.put_sink(SinkKind::File { name: "events".into() }, true, 1);
+        let source = Arc::new(source(&sink));
+        journal.append(&["a".to_owned()]);
+        let last = journal.last_sequence(&sink.org_id).unwrap();
+        let mut replay = Some(Replay::through(&*journal, &sink, last).unwrap());
+        for (minutes, is_kept) in [(9, true), (1, false)] {
+            tokio::time::advance(std::time::Duration::from_mins(minutes)).await;
+            assert!(matches!(read(&journal, &source, last, u64::MAX, &mut replay).await, Ok(None)));
+            assert_eq!(replay.is_some(), is_kept);
+        }
+    }
+}
