@@ -37,7 +37,7 @@ const CHANGE_BYTES_MIN: usize = 64;
 pub(crate) const QUEUE_MAX: usize = 4096;
 /// Minimum time between two checkpoints on a node. The documents of a fleet that writes at one rate are all due at
 /// once, and would otherwise take the CPU from live changes for seconds.
-const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(40);
+const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of documents whose growth or last check is tracked. At the limit, all are reset.
 const COUNTED_MAX: usize = 10_000;
 
