@@ -17,6 +17,8 @@ use crate::pipeline::Tail;
 
 /// The tables in which a Postgres sink has a row for each document.
 const TABLES: [&str; 2] = ["events", "documents"];
+/// The size of the change index below which a track counts as trimmed. Its newest changes stay.
+const TRIMMED_INDEX_BYTES_MAX: u64 = 4 << 10;
 /// The jobs that a single command waits for.
 const COMMANDS: [(&str, &str); 6] = [
     ("snapshot/save", "snapshot save cluster.snapshot"),
@@ -139,6 +141,16 @@ async fn removals(site: &mut Site<'_>) -> anyhow::Result<()> {
     site.measure("documents/expire", 1, async |site| {
         site.run("formation policy set field * --expire-after 1s --org acme --yes").await?;
         site.cluster.wait_for("/document-totals?org_id=acme", |totals| totals[0]["live"] == 0).await
+    })
+    .await?;
+    site.measure("track/trim", 1, async |site| {
+        site.run("org set-retention long --max-age 1s --yes").await?;
+        site.cluster
+            .wait_for("/orgs/long/history", |history| {
+                let index_bytes = history["usage"]["index_bytes"].as_u64();
+                index_bytes.is_some_and(|bytes| bytes <= TRIMMED_INDEX_BYTES_MAX)
+            })
+            .await
     })
     .await?;
     let export = async |site: &mut Site<'_>| {
