@@ -127,8 +127,7 @@ async fn dismiss_outstanding(
     Ok(ApiResponse::no_content(reply))
 }
 
-/// Lists peat-node's file transfers that wait for the gateway, which doesn't fetch files. Examines the formation's
-/// newest 1,000 transfers.
+/// Lists peat-node's file transfers that wait for the gateway, which doesn't fetch files.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/waiting-transfers",

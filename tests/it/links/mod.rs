@@ -451,7 +451,7 @@ fn unanswered_dials_are_not_loss() {
 }
 
 #[test]
-fn file_transfers_that_wait_for_the_gateway_are_reported() {
+fn file_transfers_that_wait_for_the_gateway_are_reported_behind_many_newer_ones() {
     run(Shape::UNLIMITED, async |site| {
         let gateway = site.config.peers[0].id.to_string().chars().take(10).collect::<String>();
         for (id, status, target) in [
@@ -468,6 +468,11 @@ fn file_transfers_that_wait_for_the_gateway_are_reported() {
         }
         site.connect().await;
         site.until(FIELD, |formation| formation["documents"] == 3).await;
+        for number in 0..1000 {
+            let key = format!("file_distributions:newer-{number}");
+            site.device.write(&Change::PutText { key, text: "{}".to_owned() }).expect("written");
+        }
+        site.until(FIELD, |formation| formation["documents"] == 1003).await;
         let printed = site.formation("transfers", &[]);
         assert_eq!(printed.lines().count(), 2, "{printed}");
         assert!(printed.contains("\nwaiting       file_distributions:waiting"), "{printed}");

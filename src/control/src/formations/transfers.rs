@@ -20,10 +20,6 @@ use crate::{Call, Error, Reply};
 
 /// The start of the keys of the documents that describe transfers.
 const KEY_PREFIX: &str = "file_distributions:";
-/// Maximum number of transfers that are examined, newest first.
-const TRANSFERS_MAX: usize = 1000;
-/// Maximum stored bytes that are loaded per request.
-const LOADED_BYTES_MAX: u64 = 16 << 20;
 /// The hexadecimal digits of an endpoint ID with which a transfer names a target.
 const SHORT_ID_DIGITS: usize = 10;
 
@@ -80,19 +76,16 @@ fn unfinished(
     reader: &dyn Reader,
     scope: &FormationRef,
 ) -> Result<Vec<(WaitingTransfer, Vec<String>)>, Error> {
-    let mut documents: Vec<(u64, u64, DocumentKey)> = Vec::new();
+    let mut documents: Vec<(u64, DocumentKey)> = Vec::new();
     query::scan_documents(reader, (&scope.org, &scope.app), KEY_PREFIX, None, &mut |key, head| {
         if !head.deleted {
-            documents.push((head.last_modified, head.bytes, key));
+            documents.push((head.last_modified, key));
         }
         true
     })?;
-    documents.sort_by_key(|(last_modified, ..)| Reverse(*last_modified));
+    documents.sort_by_key(|(last_modified, _)| Reverse(*last_modified));
     let mut found = Vec::new();
-    let mut budget = LOADED_BYTES_MAX;
-    for (last_modified, bytes, key) in documents.into_iter().take(TRANSFERS_MAX) {
-        let Some(left) = budget.checked_sub(bytes) else { continue };
-        budget = left;
+    for (last_modified, key) in documents {
         let stored = query::document_state(reader, &scope.org, &scope.app, &key)?;
         // A document that can't be decoded must not hide the others. Reading it reports the error.
         let state = stored.and_then(|stored| peat_gateway_cdc::content::state(&stored).ok());

@@ -20,8 +20,6 @@ use crate::{Call, Error, Reply};
 const TRUST_MS: RangeInclusive<u64> = 1000..=365 * DAY_MS;
 /// Maximum number of exempt subjects per directory.
 const EXEMPT_MAX: usize = 100;
-/// Maximum number of unmatched people that are listed. The most recently seen come first.
-const UNMATCHED_MAX: usize = 1000;
 /// A provider's requests are recorded at most this often, or ten times per trust period if that is more often.
 const CONTACT_INTERVAL_MS: u64 = 3_600_000;
 
@@ -104,22 +102,64 @@ fn view(state: &dyn Reader, provider: &ScopedId) -> Result<ScimTrust, Error> {
     view.trusted = expiry_time(state)? < view.trusted_until;
     let denies = stored.is_some() && directory.users + directory.deleted_users > 0;
     let trust = stored.unwrap_or_default();
+    view.unmatched = unmatched(state, provider)?;
+    for person in &mut view.unmatched {
+        person.denied = denies && !trust.exempt.contains(&person.subject);
+    }
+    view.trust_ms = trust.trust_ms;
+    view.exempt = trust.exempt;
+    Ok(view)
+}
+
+/// Returns everyone who has signed in and matches no SCIM user, the most recently seen first.
+fn unmatched(state: &dyn Reader, provider: &ScopedId) -> Result<Vec<UnmatchedPerson>, Error> {
+    let mut people = Vec::new();
     for account in query::accounts(state, provider)? {
         // Offboarding also leaves an account, but its holder needs nobody's attention.
         if account.confirmed_at > account.offboarded_at
             && query::provisioning(state, &account.person)? == Provisioning::Unmanaged
         {
             let mut person = UnmatchedPerson::default();
-            person.denied = denies && !trust.exempt.contains(&account.person.subject);
             person.subject = account.person.subject;
             person.name = account.person.name;
             person.last_seen = account.confirmed_at;
-            view.unmatched.push(person);
+            people.push(person);
         }
     }
-    view.unmatched.sort_by_key(|person| std::cmp::Reverse(person.last_seen));
-    view.unmatched.truncate(UNMATCHED_MAX);
-    view.trust_ms = trust.trust_ms;
-    view.exempt = trust.exempt;
-    Ok(view)
+    people.sort_by_key(|person| std::cmp::Reverse(person.last_seen));
+    Ok(people)
+}
+
+#[cfg(test)]
+mod tests {
+    use peat_gateway_state::record::{Account, Person};
+    use peat_gateway_state::{MemoryRows, Space, codec, keys};
+
+    use super::*;
+
+    #[test]
+    fn every_unmatched_person_is_listed_however_many_there_are() {
+        let provider = ScopedId { org: None, id: "corp".to_owned() };
+        let mut rows = MemoryRows::default();
+        for confirmed_at in 1..=1500 {
+            let subject = format!("user-{confirmed_at}");
+            let key = keys::account(&provider, &subject);
+            let person = Person {
+                provider: provider.clone(),
+                name: subject.clone(),
+                subject,
+                groups: Vec::new(),
+            };
+            let account = Account {
+                person,
+                confirmed_at,
+                suspended_at: 0,
+                offboarded_at: 0,
+                scim_user: None,
+            };
+            rows.insert((Space::Account, key), codec::encode(&account));
+        }
+        let people = unmatched(&rows, &provider).unwrap();
+        assert!(people.iter().map(|person| person.last_seen).eq((1..=1500).rev()));
+    }
 }
