@@ -14,6 +14,11 @@ use crate::delivery::fresh_name;
 /// Interval between queries, which compete with the sinks for the CPU. Latencies are too high by up to this much.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The query is planned while the table is empty, and without sorting only the primary key gives its order. Once the table
+/// is large, the plan seems costly enough to compile for every execution, which would take a whole core.
+const SETTINGS: &str = "
+    SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off; SET enable_sort = off; SET jit = off";
+
 /// A new schema in a database.
 #[derive(Clone)]
 pub(super) struct Schema {
@@ -41,10 +46,7 @@ impl Schema {
         ledger: Ledger,
     ) -> anyhow::Result<Infallible> {
         let client = self.connect().await?;
-        // The plan is made once, while the table is empty.
-        client
-            .batch_execute("SET enable_seqscan = off; SET plan_cache_mode = force_generic_plan")
-            .await?;
+        client.batch_execute(SETTINGS).await?;
         let text = format!(
             "SELECT seen.number, new.sequence, new.change_hash \
              FROM unnest($1::text[], $2::bigint[]) WITH ORDINALITY AS seen (org_id, sequence, number), LATERAL (\

@@ -144,7 +144,7 @@ async fn removals(site: &mut Site<'_>) -> anyhow::Result<()> {
     })
     .await?;
     site.measure("track/trim", 1, async |site| {
-        site.run("org set-retention long --max-age 1s --yes").await?;
+        site.run("org set-retention long --max-age 10s --yes").await?;
         site.cluster
             .wait_for("/orgs/long/history", |history| {
                 let index_bytes = history["usage"]["index_bytes"].as_u64();
