@@ -343,7 +343,7 @@ mod tests {
         let last = journal.last_sequence(&sink.org_id).unwrap();
         let mut replay = Some(Replay::through(&*journal, &sink, last).unwrap());
         for (minutes, is_kept) in [(9, true), (1, false)] {
-            tokio::time::advance(std::time::Duration::from_mins(minutes)).await;
+            tokio::time::advance(Duration::from_mins(minutes)).await;
             assert!(matches!(read(&journal, &source, last, u64::MAX, &mut replay).await, Ok(None)));
             assert_eq!(replay.is_some(), is_kept);
         }

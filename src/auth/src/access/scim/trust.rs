@@ -149,6 +149,7 @@ mod tests {
                 name: subject.clone(),
                 subject,
                 groups: Vec::new(),
+                method: String::new(),
             };
             let account = Account {
                 person,
