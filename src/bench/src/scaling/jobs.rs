@@ -17,8 +17,8 @@ use crate::pipeline::Tail;
 
 /// The tables in which a Postgres sink has a row for each document.
 const TABLES: [&str; 2] = ["events", "documents"];
-/// The size of the change index below which a track counts as trimmed. Its newest changes stay.
-const TRIMMED_INDEX_BYTES_MAX: u64 = 4 << 10;
+/// The size of the change index below which a track counts as trimmed. Its newest 256 events stay, and take half of this.
+const TRIMMED_INDEX_BYTES_MAX: u64 = 64 << 10;
 /// The jobs that a single command waits for.
 const COMMANDS: [(&str, &str); 6] = [
     ("snapshot/save", "snapshot save cluster.snapshot"),
