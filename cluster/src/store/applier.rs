@@ -46,9 +46,10 @@ impl Applier {
         turns: &FlushStagger,
         entries: &[Entry],
     ) -> Result<Vec<Option<Applied>>, StoreError> {
+        // Held until the batch is published, so that whoever else holds it sees no batch in progress.
+        let mut kept = self.rows.lock().unwrap_or_else(PoisonError::into_inner);
         let view = core.view();
         let mut position = view.position().clone();
-        let mut kept = self.rows.lock().unwrap_or_else(PoisonError::into_inner);
         let reader = CachedView::new(&view, &mut kept);
         let mut overlay = Overlay::new(&reader);
         let mut results = Vec::with_capacity(entries.len());
@@ -142,10 +143,9 @@ impl Applier {
         }
         Counters::add(&core.counters.apply_batches, 1);
         Counters::add(&core.counters.applied_entries, entries.len() as u64);
-        drop(kept);
         turns.flush_if_due(core, written, &position)?;
         core.publish(position)?;
-        drop(tap);
+        drop((tap, kept));
         step!(ApplyPublished);
         announce(core, entries, &results);
         step!(ApplyAnnounced);

@@ -154,6 +154,8 @@ impl Store {
     pub(crate) fn inject_row(&self, key: &[u8], value: &[u8], updates_hash: bool) {
         use super::layout::{META, key as meta_key, state_column};
         use super::view::full_key;
+        // A concurrent batch would publish a position without this row's hash, or lose its own to this one.
+        let _apply = self.hold_apply();
         let core = &self.core;
         let mut position = core.view().position().clone();
         let mut batch = rocksdb::WriteBatch::default();

@@ -83,14 +83,16 @@ async fn leader_whose_state_differs_stops_leading() {
 async fn all_nodes_report_divergence_until_a_majority_identifies_the_faulty_one() {
     let mut cluster = Cluster::of_three_with(compares_often).await;
     let wrong = cluster.follower().await;
-    cluster.wait_agreement().await;
-    let away = (0..3).find(|node_index| *node_index != wrong && *node_index != 0).unwrap_or(0);
-    let away = if away == cluster.leader().await {
-        (0..3).find(|node_index| *node_index != wrong && *node_index != away).unwrap()
-    } else {
-        away
-    };
+    let leader = cluster.leader().await;
+    let away = (0..3).find(|node_index| ![wrong, leader].contains(node_index)).unwrap();
     cluster.stop(away).await;
+    // A comparison in progress may already have the stopped node's hashes, and with them a majority.
+    let before = cluster.handle(wrong).health().comparisons;
+    wait("another comparison has ended", || match cluster.handle(wrong).health().comparisons {
+        now if now > before => Ok(()),
+        now => Err(now),
+    })
+    .await;
     inject_row(&cluster.handle(wrong), true);
     for handle in cluster.running() {
         alarms_are(&handle, &["state_differs"]).await;
