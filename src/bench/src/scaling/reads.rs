@@ -42,13 +42,17 @@ const DEVICES: [(&str, &str); 3] = [
 const AUDIT: [(&str, &str); 2] =
     [("audit/list", "audit list -n 1000000"), ("audit/export", "audit export")];
 /// Commands that return every formation.
-const FORMATIONS: [(&str, &str); 2] =
-    [("formations/list", "formation list"), ("formations/export", "export")];
+const FORMATIONS: [(&str, &str); 3] = [
+    ("formations/list", "formation list"),
+    ("formations/export", "export"),
+    ("formations/completeness", "formation completeness"),
+];
 /// Commands that examine everything, and return little.
-const SEARCHES: [(&str, &str); 6] = [
+const SEARCHES: [(&str, &str); 7] = [
     ("documents/filter", "document query field --org acme --filter battery<1"),
     ("documents/text", "document query field --org acme --text zebra"),
     ("documents/history-size", "org history acme"),
+    ("documents/completeness", "formation completeness field --org acme"),
     ("audit/count", "audit count --org many --text zebra"),
     ("audit/verify", "audit verify --org many"),
     ("search", "search zebra"),
