@@ -42,11 +42,8 @@ const DEVICES: [(&str, &str); 3] = [
 const AUDIT: [(&str, &str); 2] =
     [("audit/list", "audit list -n 1000000"), ("audit/export", "audit export")];
 /// Commands that return every formation.
-const FORMATIONS: [(&str, &str); 3] = [
-    ("formations/list", "formation list"),
-    ("formations/export", "export"),
-    ("formations/completeness", "formation completeness"),
-];
+const FORMATIONS: [(&str, &str); 2] =
+    [("formations/list", "formation list"), ("formations/export", "export")];
 /// Commands that examine everything, and return little.
 const SEARCHES: [(&str, &str); 7] = [
     ("documents/filter", "document query field --org acme --filter battery<1"),
