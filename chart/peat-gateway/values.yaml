@@ -270,7 +270,7 @@ spread: required
 affinity: {}
 # If empty, the pods are spread across zones if possible. labelSelector defaults to the gateway's pods.
 topologySpreadConstraints: []
-# Enough for 500 devices (see docs/operations/sizing.md). A request above its limit is lowered to it.
+# Enough for 250 to 500 devices (see docs/operations/sizing.md). A request above its limit is lowered to it.
 # A quarter of the memory limit, which must be at least 512Mi, is the budget unless PEAT_MESH_MEMORY_BUDGET_MIB is set.
 resources:
   requests: {cpu: 1, memory: 2Gi}

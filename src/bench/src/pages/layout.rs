@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::section::{Section, Table, side};
+use super::section::{Figure, Section, Table, side};
 use crate::report::OURS;
 
 fn ours(row: &Value) -> Option<f64> {
@@ -26,8 +26,30 @@ fn cores(row: &Value) -> Option<f64> {
     Some(side(row, OURS)?["cpu"]["servers_us"].as_f64()? * ours(row)? / 1e6)
 }
 
+const DELIVERY_COLUMNS: &[(&str, Figure)] = &[
+    ("Events per second", ours),
+    ("The client alone, events per second", theirs),
+    ("CPU time per event, µs", |row| row["cpu_seconds_per_million"].as_f64()),
+    ("p99 at 5,000 per second, ms", |row| row["live_p99_ms"].as_f64()),
+];
+
 /// All sections.
 pub(super) const SECTIONS: &[Section] = &[
+    Section {
+        name: "site",
+        tables: &[
+            Table {
+                subject: "Short runs",
+                columns: &[("Into Postgres", ours), ("Into files", theirs)],
+                lines: &[("Most devices with a p99 of at most 250 ms", "fleet/site/capacity")],
+            },
+            Table {
+                subject: "15 minutes into Postgres",
+                columns: &[("Result", ours)],
+                lines: &[("p99 latency in the worst minute, ms", "fleet/site/sustained")],
+            },
+        ],
+    },
     Section {
         name: "sizes",
         tables: &[Table {
@@ -57,7 +79,6 @@ pub(super) const SECTIONS: &[Section] = &[
             subject: "With 1,000 devices",
             columns: &[("Result", ours)],
             lines: &[
-                ("p99 latency in the worst of 15 minutes, ms", "fleet/sustained"),
                 (
                     "p99 latency of a formation with half of the devices, ms",
                     "fleet/large-formation",
@@ -200,22 +221,24 @@ pub(super) const SECTIONS: &[Section] = &[
         name: "delivery",
         tables: &[Table {
             subject: "Sink",
-            columns: &[
-                ("Events per second", ours),
-                ("The client alone, events per second", theirs),
-                ("CPU time per event, µs", |row| row["cpu_seconds_per_million"].as_f64()),
-                ("p99 at 5,000 per second, ms", |row| row["live_p99_ms"].as_f64()),
-            ],
+            columns: DELIVERY_COLUMNS,
             lines: &[
                 ("Kafka", "delivery/kafka"),
                 ("Kafka Connect's file source, for comparison", "delivery/kafka-connect"),
                 ("NATS", "delivery/nats"),
                 ("Redis", "delivery/redis"),
-                ("Postgres", "delivery/postgres"),
                 ("Webhook, in batches of 500", "delivery/webhook-batches"),
                 ("Webhook, one event per request", "delivery/webhook-singly"),
                 ("Files", "delivery/file"),
             ],
+        }],
+    },
+    Section {
+        name: "postgres",
+        tables: &[Table {
+            subject: "Sink",
+            columns: DELIVERY_COLUMNS,
+            lines: &[("Postgres", "delivery/postgres")],
         }],
     },
     Section {
@@ -263,6 +286,38 @@ pub(super) const SECTIONS: &[Section] = &[
                 ],
             },
         ],
+    },
+    Section {
+        name: "scaling",
+        tables: &[Table {
+            subject: "Operation",
+            columns: &[
+                ("The larger site, ms", ours),
+                ("Relative to the smaller one", |row| row["ratio"].as_f64()),
+            ],
+            lines: &[
+                ("Export 100,000 documents as CSV", "scaling/documents/export/csv"),
+                ("List them, all pages", "scaling/documents/list"),
+                ("Export them sorted by a field", "scaling/documents/export/sorted"),
+                ("Query them in that order, all pages", "scaling/documents/query/sorted"),
+                ("Export them as of a past time", "scaling/documents/export/past"),
+                ("Export a track of 99,000 positions", "scaling/track/export/csv"),
+                ("Its newest 1,000 positions, for the map", "scaling/ui/trail"),
+                ("The first 1,000 markers of the map", "scaling/ui/map"),
+                ("Snapshot into files", "scaling/file/snapshot"),
+                ("Backfill into files", "scaling/file/backfill"),
+                ("Snapshot into Postgres", "scaling/postgres/snapshot"),
+                ("Backfill into Postgres", "scaling/postgres/backfill"),
+                ("`psql` copies the same rows", "scaling/postgres/psql"),
+                ("`sink verify`", "scaling/postgres/verify"),
+                ("Expire the documents", "scaling/documents/expire"),
+                ("Import 10,000 devices", "scaling/devices/import"),
+                ("Export 100,000 audit entries", "scaling/audit/export"),
+                ("Verify them", "scaling/audit/verify"),
+                ("Save a snapshot of the cluster", "scaling/snapshot/save"),
+                ("Restore it", "scaling/snapshot/restore"),
+            ],
+        }],
     },
     Section {
         name: "inventory",
