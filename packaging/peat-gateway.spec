@@ -38,6 +38,7 @@ files. It includes the admin UI and the command-line client.
 
 %install
 cp -a '%{tree}/.' '%{buildroot}'
+cp '%{buildroot}/usr/share/peat-gateway/config.toml' '%{buildroot}/etc/peat-gateway'
 touch '%{buildroot}/usr/share/peat-gateway/installed-%{name}'
 
 # The service is neither started nor restarted: a node's cluster must be configured before its first start, and the
@@ -65,6 +66,7 @@ if [ -d /run/systemd/system ]; then systemctl daemon-reload || true; fi
 %files
 %defattr(-,root,root,-)
 %dir /etc/peat-gateway
+# Unlike dpkg, rpm never prompts. If a package no longer owned this file, the upgrade would rename it to config.toml.rpmsave.
 %config(noreplace) /etc/peat-gateway/config.toml
 /usr/bin/peat-gateway*
 /usr/lib/systemd/system/peat-gateway.service
