@@ -58,6 +58,11 @@ fi
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then systemctl disable --now peat-gateway.service || true; fi
 
 %postun
+# The binary exists after an upgrade or a conversion.
+if [ ! -e /usr/bin/peat-gateway ]; then
+    rm -f /etc/needrestart/conf.d/peat-gateway.conf
+    rmdir /etc/needrestart/conf.d /etc/needrestart 2>/dev/null || true
+fi
 if [ "$1" = 0 ] && [ -n "$(ls -A /var/lib/peat-gateway 2>/dev/null)" ]; then echo "Keeping the data in /var/lib/peat-gateway"; fi
 if [ -d /run/systemd/system ]; then systemctl daemon-reload || true; fi
 
