@@ -251,6 +251,9 @@ fn an_empty_pod_that_saw_the_last_member_reports_the_remedy_once_that_member_is_
         set.scale(3);
         set.start(0..3);
         let bootstrapped = set.wait_settled(3).await;
+        // The other two are a quorum, so pod 1 may not have received the log yet. Without it, it knows no members.
+        let survivor = set.cluster.api(1);
+        wait_for("pod 1 to be ready", TIMEOUT, || survivor.get_json("/readyz")).await;
         set.lose_volume(0);
         set.lose_volume(2);
         set.start(0..1);
