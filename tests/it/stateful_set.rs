@@ -222,6 +222,31 @@ fn a_rollout_waits_while_a_pod_is_down_and_so_does_a_pod_that_it_already_deleted
 }
 
 #[test]
+fn a_pod_that_is_replaced_while_it_is_marked_as_down_causes_no_error() {
+    let _exclusive = support::exclusive();
+    support::runtime().block_on(async {
+        let mut set = Set::prepare().await;
+        set.scale(3);
+        set.report_ready(0..3, "old");
+        set.start(0..3);
+        set.wait_settled(3).await;
+        let pod = json!({ "metadata": { "uid": "first" }, "isReplacedBeforePatch": true });
+        set.kubernetes.patch("pods/gw-0", pod);
+        let metadata = json!({ "annotations": { "peat-gateway/guard-rollouts": "true" } });
+        let status = json!({ "currentRevision": "old", "updateRevision": "old" });
+        set.kubernetes.patch(SET, json!({ "metadata": metadata, "status": status }));
+        set.cluster.nodes[0].kill();
+        set.wait_field("pods/gw-0", "/status/conditions/0/status", json!("False"), 1..3).await;
+        assert_eq!(set.kubernetes.get("pods/gw-0")["isReplacedBeforePatch"], false);
+        set.wait_field(SET, "/spec/updateStrategy/rollingUpdate/partition", json!(3), 1..3).await;
+        for node in &set.cluster.nodes[1..3] {
+            let log = std::fs::read_to_string(&node.log).expect("the log");
+            assert!(!log.contains("field is immutable"), "{}", node.log_tail());
+        }
+    });
+}
+
+#[test]
 fn pods_that_lost_every_volume_bootstrap_no_second_cluster_until_an_operator_allows_it() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {

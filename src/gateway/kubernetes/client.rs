@@ -168,7 +168,17 @@ impl Client {
     /// Returns whether the object existed and met the request's precondition.
     async fn send_conditional(&self, request: RequestBuilder) -> Result<bool, ClientError> {
         let response = self.execute(request).await?;
-        Ok(response.status() != StatusCode::CONFLICT && Self::read(response).await?.is_some())
+        match Self::read(response).await {
+            Ok(object) => Ok(object.is_some()),
+            Err(ClientError::Status { status: StatusCode::CONFLICT, .. }) => Ok(false),
+            // A patch with the UID of a replaced object is an attempt to change an immutable field.
+            Err(ClientError::Status { status: StatusCode::UNPROCESSABLE_ENTITY, message })
+                if message.contains("metadata.uid") =>
+            {
+                Ok(false)
+            }
+            Err(error) => Err(error),
+        }
     }
 
     async fn execute(&self, request: RequestBuilder) -> Result<Response, ClientError> {

@@ -79,7 +79,7 @@ async fn handle(
     method: Method,
     headers: HeaderMap,
     patch: String,
-) -> Result<Json<Value>, StatusCode> {
+) -> Result<(StatusCode, Json<Value>), StatusCode> {
     if headers.get("authorization").is_none_or(|given| *given != format!("Bearer {TOKEN}")) {
         return Err(StatusCode::UNAUTHORIZED);
     }
@@ -89,7 +89,16 @@ async fn handle(
     if method == Method::DELETE {
         object["metadata"]["deletionGracePeriodSeconds"] = json!(60);
     } else if method == Method::PATCH {
-        merge(object, serde_json::from_str(&patch).map_err(|_| StatusCode::BAD_REQUEST)?);
+        let patch: Value = serde_json::from_str(&patch).map_err(|_| StatusCode::BAD_REQUEST)?;
+        let uid = &patch["metadata"]["uid"];
+        if object["isReplacedBeforePatch"] == true && uid.is_string() {
+            object["isReplacedBeforePatch"] = json!(false);
+            // The real API validates the patched object, in which the UID has changed.
+            let message =
+                format!("Pod is invalid: metadata.uid: Invalid value: {uid}: field is immutable");
+            return Ok((StatusCode::UNPROCESSABLE_ENTITY, Json(json!({ "message": message }))));
+        }
+        merge(object, patch);
     }
-    Ok(Json(object.clone()))
+    Ok((StatusCode::OK, Json(object.clone())))
 }
