@@ -197,7 +197,8 @@ async fn corrupt_truncated_foreign_and_newer_files_are_rejected_without_creating
         assert!(inspect_stream(bytes, &mut |_| {}).is_err());
         reason
     };
-    assert!(attempt("empty", b"").contains("corrupt"));
+    assert!(attempt("short", b"hello").contains("not a peat-gateway snapshot"));
+    assert!(attempt("header", &bytes[..100]).contains("corrupt"));
     assert!(attempt("cut", &bytes[..bytes.len() - 1]).contains("corrupt"));
     assert!(attempt("longer", &[&bytes[..], b"x"].concat()).contains("it has trailing bytes"));
     assert!(attempt("text", &vec![b'x'; 200_000]).contains("not a peat-gateway snapshot"));

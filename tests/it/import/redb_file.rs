@@ -90,9 +90,11 @@ fn a_redb_file_is_imported_with_a_report_of_everything_that_was_changed_or_left_
         assert!(finish(import(&[])).failed(4).contains("the old gateway still has it open"));
         drop(writer);
         let other = cluster.directory().join("other");
-        for (content, why) in
-            [(&original[..original.len() / 16], "corrupt"), (b"text", "corrupt"), (b"", "no table")]
-        {
+        for (content, why) in [
+            (&original[..original.len() / 16], "redb file"),
+            (b"text", "an intact redb file"),
+            (b"", "no table"),
+        ] {
             fs::write(&other, content).expect("a file");
             assert!(
                 finish(import_command(&cluster, &["--redb", text(&other)])).failed(1).contains(why)

@@ -200,13 +200,19 @@ impl<R: Read> SnapshotReader<R> {
     /// The input doesn't start with a snapshot header, or its format is newer than this build supports.
     pub(crate) fn read(mut file: R) -> Result<Self, StoreError> {
         let mut region = vec![0; HEADER_REGION_BYTES];
-        file.read_exact(&mut region).map_err(|error| corrupt(&format!("header: {error}")))?;
+        let (magic, rest) = region.split_at_mut(MAGIC.len());
+        let is_snapshot = match file.read_exact(magic) {
+            Ok(()) => magic == MAGIC,
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => false,
+            Err(error) => return Err(StoreError::Snapshot(error.to_string())),
+        };
+        if !is_snapshot {
+            return Err(StoreError::Snapshot("it is not a peat-gateway snapshot".to_owned()));
+        }
+        file.read_exact(rest).map_err(|error| corrupt(&format!("header: {error}")))?;
         let length = read_u32(&region, MAGIC.len()).unwrap_or(0) as usize;
         let body_start = MAGIC.len() + 4;
         let checksum_at = body_start.saturating_add(length);
-        if &region[..MAGIC.len()] != MAGIC {
-            return Err(StoreError::Snapshot("it is not a peat-gateway snapshot".to_owned()));
-        }
         let checksum = region.get(..checksum_at).map(crc32c::crc32c);
         if checksum.is_none() || read_u32(&region, checksum_at) != checksum {
             return Err(corrupt("its header is invalid"));

@@ -45,9 +45,7 @@ pub struct RecoveryKey {
 #[derive(Debug, Error, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the messages say it")]
 pub enum InvalidFile {
-    #[error(
-        "it isn't a recovery file, or is corrupt; use the file `recovery-file` that `prepare` wrote"
-    )]
+    #[error("it isn't a complete recovery file; use the file `recovery-file` that `prepare` wrote")]
     NotRecoveryFile,
     #[error("it is from a newer release; install that")]
     Newer,

@@ -51,7 +51,7 @@ pub(super) fn read(path: &Path) -> Result<Store, Failure> {
     let store = read_tables(file).map_err(|error| {
         failure(
             Exit::Failed,
-            &format!("it is corrupt or not a redb file ({error}); check the path, or use a backup"),
+            &format!("it isn't an intact redb file ({error}); name the old gateway's {FILE_NAME}, or a backup of it"),
         )
     })?;
     store.ok_or_else(|| {
