@@ -1,5 +1,6 @@
 //! An operator's everyday questions: which devices are silent, what is broken, and what the documents say.
 
+mod gdal;
 #[cfg(feature = "webhook")]
 mod inventory;
 #[cfg(feature = "webhook")]

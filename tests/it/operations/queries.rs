@@ -66,11 +66,11 @@ fn any_node_answers_a_query_and_exports_it_with_one_audit_entry() {
         let csv = export("csv");
         assert!(
             csv.starts_with(
-                "\u{feff}doc_id,last_modified,device_time,device_time_fallback,at.lat,at.lon,battery,name\r\nunits:002,"
+                "\u{feff}doc_id,last_modified,device_time,device_time_fallback,at.lat,at.lon,battery,name,WKT\r\nunits:002,"
             ),
             "{csv}"
         );
-        assert!(csv.ends_with("Z,missing,48,-3,3,'=Unit 3\r\n"), "{csv}");
+        assert!(csv.ends_with("Z,missing,48,-3,3,'=Unit 3,POINT (-3 48)\r\n"), "{csv}");
         let features = &serde_json::from_str::<Value>(&export("geojson")).unwrap()["features"];
         assert_eq!(column(features, "/geometry/coordinates"), json!([[-2.0, 48.0], [-3.0, 48.0]]));
         assert_eq!(export("ndjson").lines().count(), 2);

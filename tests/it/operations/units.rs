@@ -120,7 +120,12 @@ fn devices_and_tracks_are_exported_and_certificates_stay_out_of_the_default_quer
 
         let track = output("document history field units:truck --format csv");
         let rows = track.lines().map(|line| line.splitn(5, ',').last().unwrap());
-        let expected = ["callsign,lat,lon", "'=Bison,48,-1", "'=Bison,48,-2", "'=Bison,48,-3"];
+        let expected = [
+            "callsign,lat,lon,WKT",
+            "'=Bison,48,-1,POINT (-1 48)",
+            "'=Bison,48,-2,POINT (-2 48)",
+            "'=Bison,48,-3,POINT (-3 48)",
+        ];
         assert_eq!(Vec::from_iter(rows), expected);
         let track = output("document history field units:truck --format geojson");
         let track: Value = serde_json::from_str(&track).unwrap();
@@ -129,7 +134,10 @@ fn devices_and_tracks_are_exported_and_certificates_stay_out_of_the_default_quer
             Value::from_iter(features.iter().map(|one| one["geometry"]["coordinates"].clone()));
         assert_eq!(points, json!([[-1.0, 48.0], [-2.0, 48.0], [-3.0, 48.0]]));
         // Programs that read GeoJSON merge or drop features with the same ID.
-        assert!(features.iter().all(|one| one.get("id").is_none()), "{track}");
+        assert_eq!(
+            Value::from_iter(features.iter().map(|one| one["id"].clone())),
+            json!([1, 2, 3])
+        );
 
         site.until("document query field --collection certificates", |all| all[0].is_object())
             .await;

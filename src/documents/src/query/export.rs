@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use peat_gateway_api_types::ObservedVersion;
 use peat_gateway_api_types::audit::export::{BANNER_FIELD, escape_formulas, text_cell};
+use peat_gateway_api_types::{GeoPosition, ObservedVersion};
 use serde_json::json;
 use serde_json::value::to_raw_value;
 
@@ -22,6 +22,10 @@ const PART_DOCUMENTS_MAX: usize = 2000;
 const METADATA: &[&str] = &["doc_id", "last_modified"];
 /// The same in a file with a collection that has a time field.
 const TIMED_METADATA: &[&str] = &["doc_id", "last_modified", "device_time", "device_time_fallback"];
+/// The CSV column with the document's position, which GDAL recognizes as the geometry.
+const POSITION_COLUMN: &str = "WKT";
+/// The columns that GDAL adds in a GeoPackage or a database. A conversion fails if a field has such a name, in any case.
+const GDAL_COLUMNS: [&str; 4] = ["fid", "geom", "ogc_fid", "wkb_geometry"];
 /// Without this at its start, Excel misreads a CSV file whose text isn't ASCII.
 pub(super) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
@@ -87,10 +91,10 @@ struct File {
     metadata: &'static [&'static str],
     columns: Vec<String>,
     banner: Option<String>,
-    /// Whether each row is another document, so that its key can be the ID of a GeoJSON feature.
-    has_unique_keys: bool,
+    /// Whether a CSV file has [`POSITION_COLUMN`].
+    has_position: bool,
     has_begun: bool,
-    has_rows: bool,
+    rows_written: usize,
 }
 
 impl Export {
@@ -109,6 +113,7 @@ impl Export {
         }
         let found = std::mem::take(&mut scan.columns);
         let file = File::new(format, &scan.query.fields, found, scan.has_device_time)?;
+        let file = File { has_position: scan.has_position, ..file };
         Ok(Self { scan, file })
     }
 
@@ -162,7 +167,8 @@ pub fn versions_file(
     }
     let has_device_time = versions.iter().any(|one| one.device_time.is_some());
     let file = File::new(format, fields, found, has_device_time)?;
-    let mut file = File { banner, has_unique_keys: false, ..file };
+    let has_position = fields.0.is_empty() && versions.iter().any(|one| one.position.is_some());
+    let mut file = File { banner, has_position, ..file };
     Ok(file.part(versions, true))
 }
 
@@ -185,9 +191,9 @@ impl File {
             metadata: if has_device_time { TIMED_METADATA } else { METADATA },
             columns: chosen.0.iter().cloned().chain(found).collect(),
             banner: None,
-            has_unique_keys: true,
+            has_position: false,
             has_begun: false,
-            has_rows: false,
+            rows_written: 0,
         })
     }
 
@@ -202,7 +208,7 @@ impl File {
         if is_last && self.format == Format::Geojson {
             part.extend(b"\n]}\n");
         }
-        self.has_rows |= !rows.is_empty();
+        self.rows_written += rows.len();
         Ok(part)
     }
 
@@ -218,6 +224,12 @@ impl File {
         values.into_iter().take(self.metadata.len())
     }
 
+    /// Whether a document's own field needs another name.
+    fn is_reserved(&self, name: &str) -> bool {
+        self.metadata.contains(&name)
+            || GDAL_COLUMNS.iter().any(|column| column.eq_ignore_ascii_case(name))
+    }
+
     fn write_csv(
         &self,
         part: &mut Vec<u8>,
@@ -231,17 +243,27 @@ impl File {
         if is_first {
             let is_taken = |name: &str| self.columns.iter().any(|column| column == name);
             let banner = self.banner.as_ref().map(|_| BANNER_FIELD);
-            let reserved = Vec::from_iter(self.metadata.iter().copied().chain(banner));
-            let name = |path: &String| escape_formulas(&own_name(path, &reserved, is_taken));
-            let names = self.columns.iter().map(name).chain(banner.map(str::to_owned));
+            let name = |path: &String| {
+                // GDAL would take the geometry from such a column instead.
+                let lowercase = path.to_lowercase();
+                let is_geometry = lowercase == "wkt" || lowercase.starts_with("_wkt");
+                let is_reserved = self.is_reserved(path)
+                    || banner == Some(path)
+                    || (self.has_position && is_geometry);
+                escape_formulas(&if is_reserved { prefixed(path, is_taken) } else { path.clone() })
+            };
+            let last = self.has_position.then_some(POSITION_COLUMN).into_iter().chain(banner);
+            let names = self.columns.iter().map(name).chain(last.map(str::to_owned));
             table.write_record(self.metadata.iter().copied().map(str::to_owned).chain(names))?;
         }
         for row in rows {
             let members = fields::members(&row.content);
+            let point = |at: GeoPosition| format!("POINT ({} {})", at.longitude, at.latitude);
             let cells = self
                 .columns
                 .iter()
                 .map(|path| fields::at(&members, path).map(cell).unwrap_or_default())
+                .chain(self.has_position.then(|| row.position.map(point).unwrap_or_default()))
                 .chain(self.banner.as_deref().map(text_cell));
             let metadata = self.metadata_of(row).map(|text| text_cell(&text.unwrap_or_default()));
             table.write_record(metadata.chain(cells))?;
@@ -262,26 +284,26 @@ impl File {
             }
             part.extend(b"\"features\":[");
         }
-        for (at, row) in rows.iter().enumerate() {
+        // Without a numeric ID, GDAL would use a document's own `id`, which need not be unique.
+        for (id, row) in (self.rows_written + 1..).zip(rows) {
             let point = row
                 .position
                 .map(|at| json!({"type": "Point", "coordinates": [at.longitude, at.latitude]}));
-            let key = to_raw_value(&row.doc_id)?;
             let metadata = self.metadata_of(row).map(|value| to_raw_value(&value));
             let metadata = metadata.collect::<Result<Vec<_>, _>>()?;
             let mut properties = fields::members(&row.content);
-            for (&name, value) in self.metadata.iter().zip(&metadata) {
-                if let Some(own) = properties.insert(name.to_owned(), value) {
-                    properties.insert(
-                        own_name(name, self.metadata, |name| properties.contains_key(name)),
-                        own,
-                    );
-                }
+            let reserved =
+                Vec::from_iter(properties.extract_if(.., |name, _| self.is_reserved(name)));
+            for (name, value) in reserved {
+                properties.insert(prefixed(&name, |name| properties.contains_key(name)), value);
             }
-            let separator = if !self.has_rows && at == 0 { "" } else { "," };
+            for (&name, value) in self.metadata.iter().zip(&metadata) {
+                properties.insert(name.to_owned(), value);
+            }
+            let separator = if id == 1 { "" } else { "," };
             let geometry = json!(point);
-            let id = if self.has_unique_keys { format!(r#""id":{key},"#) } else { String::new() };
-            let head = format!(r#"{{"type":"Feature",{id}"geometry":{geometry},"properties":"#);
+            let head =
+                format!(r#"{{"type":"Feature","id":{id},"geometry":{geometry},"properties":"#);
             part.extend(
                 [separator, "\n", &head, &serde_json::to_string(&properties)?, "}"]
                     .concat()
@@ -303,10 +325,10 @@ fn write_line(part: &mut Vec<u8>, row: &ObservedVersion) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the name for a document's own field, which gets a prefix if it is also that of the metadata.
-fn own_name(path: &str, reserved: &[&str], is_taken: impl Fn(&str) -> bool) -> String {
-    let mut name = path.to_owned();
-    while reserved.contains(&path) && (name == path || is_taken(&name)) {
+/// Returns an unused name for a document's own field whose name is reserved.
+fn prefixed(path: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let mut name = format!("content.{path}");
+    while is_taken(&name) {
         name.insert_str(0, "content.");
     }
     name

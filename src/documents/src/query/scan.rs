@@ -58,6 +58,8 @@ pub struct Scan {
     pub(super) columns: BTreeSet<String>,
     /// Whether the collection of any match has a time field.
     pub(super) has_device_time: bool,
+    /// Whether a match has a position. It is known only along with the columns.
+    pub(super) has_position: bool,
     lints: PendingLints,
     has_read_content: bool,
     /// Set when the last document has been examined.
@@ -120,6 +122,7 @@ impl Scan {
             is_forgotten: false,
             columns: BTreeSet::new(),
             has_device_time: false,
+            has_position: false,
         })
     }
 
@@ -267,6 +270,8 @@ impl Scan {
         }
         self.has_device_time = self.has_device_time || !source.policies.time_fields(key).is_empty();
         if self.extent == Extent::Columns {
+            self.has_position =
+                self.has_position || position::find(&content, source.policies.of(key)).is_some();
             add_columns(&mut self.columns, None, &content);
         }
         Ok(())

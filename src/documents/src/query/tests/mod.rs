@@ -278,8 +278,8 @@ fn exports_keep_text_as_text_and_numbers_exact() {
     assert_eq!(
         formation.export("", Format::Csv).unwrap(),
         format!(
-            "\u{feff}doc_id,last_modified,'=f,lat,lon,n,o.list,o.quote\r\nunits:0,{time},'=1+1,1,2,-0.10000000000000000001,,\r\n\
-             units:1,{time},,,,,\"[1,\"\"a;'@b\"\"]\",\"say \"\"hi\"\",\nthen\"\r\n"
+            "\u{feff}doc_id,last_modified,'=f,lat,lon,n,o.list,o.quote,WKT\r\nunits:0,{time},'=1+1,1,2,-0.10000000000000000001,,,POINT (2 1)\r\n\
+             units:1,{time},,,,,\"[1,\"\"a;'@b\"\"]\",\"say \"\"hi\"\",\nthen\",\r\n"
         )
     );
     let lines = formation.export("", Format::Ndjson).unwrap();
