@@ -41,7 +41,7 @@ Exits with status 10 if only obsolete records were left out, and with 11 if othe
 )]
 pub struct Arguments {
     /// The old gateway's gateway.redb, or the directory that contains it
-    #[arg(long, value_name = "PATH", value_parser = path_argument(), conflicts_with_all = ["postgres", "postgres_url_file", "server_ca"])]
+    #[arg(long, value_name = "PATH", value_parser = path_argument(), conflicts_with_all = ["postgres", "postgres_url_file", "server_ca", "client_certificate"])]
     redb: Option<PathBuf>,
     /// Read the old gateway's Postgres database, whose URL is in PEAT_STORAGE_POSTGRES_URL
     #[arg(long)]
@@ -52,6 +52,12 @@ pub struct Arguments {
     /// PEM file with the CAs that sign the Postgres server's certificate
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     server_ca: Option<PathBuf>,
+    /// PEM file with the client certificate to present to the Postgres server
+    #[arg(long, value_name = "FILE", value_parser = path_argument(), requires = "client_key")]
+    client_certificate: Option<PathBuf>,
+    /// PEM file with the private key for --client-certificate
+    #[arg(long, value_name = "FILE", value_parser = path_argument(), requires = "client_certificate")]
+    client_key: Option<PathBuf>,
     /// File that contains the old gateway's local key [default: PEAT_KEK or PEAT_KEK_FILE]
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     kek_file: Option<PathBuf>,

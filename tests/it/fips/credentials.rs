@@ -11,7 +11,7 @@ const CREDS: &str = "-----BEGIN NATS USER JWT-----\neyJ0\n------END NATS USER JW
                      -----BEGIN USER NKEY SEED-----\nSUAAAB\n------END USER NKEY SEED------\n";
 
 #[test]
-fn postgres_passwords_and_nats_creds_are_rejected_with_a_remedy() {
+fn unbound_postgres_passwords_and_nats_creds_are_rejected_with_a_remedy() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start_relaxed(1).await;
@@ -28,6 +28,8 @@ fn postgres_passwords_and_nats_creds_are_rejected_with_a_remedy() {
         for sink in [
             format!("--postgres postgres://peat:canary@{server}/peat"),
             format!("{postgres} {login}"),
+            format!("{postgres}?sslmode=verify-full {login}"),
+            format!("{postgres}?sslmode=require&channel_binding=require {login}"),
             format!("{nats} {}", file("creds", CREDS)),
         ] {
             let rejection = run(&cluster, &format!("sink create --org acme {sink}")).failed(4);
@@ -36,6 +38,9 @@ fn postgres_passwords_and_nats_creds_are_rejected_with_a_remedy() {
             assert!(!rejection.contains("canary"), "{rejection}");
         }
 
+        let bound = "sslmode=verify-full&channel_binding=require";
+        run(&cluster, &format!("sink create --org acme {postgres}?{bound} --schema bound {login}"))
+            .json();
         // NATS sends a password as it is, so no cryptography is involved.
         run(&cluster, &format!("sink create --org acme {nats} {login}")).json();
         let user = file("user", r#"{"user": "peat"}"#);

@@ -11,6 +11,7 @@ use super::{
     import_command, report,
 };
 use crate::support;
+use crate::support::certificates::TestCa;
 use crate::support::cli::finish;
 use crate::support::cluster::Cluster;
 use crate::support::key_servers::{Kms, VAULT_ROOT, Vault};
@@ -102,5 +103,51 @@ fn a_postgres_database_is_imported_by_a_read_only_user_with_every_key_provider()
         );
         assert_eq!(enroll(&api, "field", "one left").await.status, 200);
         assert_eq!(enroll(&api, "field", "one left").await.status, 401);
+    });
+}
+
+#[test]
+fn import_logs_in_with_a_client_certificate_or_with_scram_but_channel_binding_rules_out_md5() {
+    let _exclusive = support::exclusive();
+    support::runtime().block_on(async {
+        let authority = TestCa::new("database");
+        let [own, client] = [(); 2].map(|()| authority.sign(2100));
+        let server = Server::prepare(Kind::Postgres);
+        server.write("ca.pem", &authority.pem);
+        server.write("own.pem", &(own.key + &own.cert));
+        server.write("client.pem", &client.cert);
+        server.write("client.key", &client.key);
+        let rules = [
+            "host all postgres all trust",
+            "hostssl all holder all trust clientcert=verify-ca",
+            "hostssl all plain all password",
+            "hostssl all all all md5",
+        ];
+        server.write("hba", &rules.join("\n"));
+        let at = server.directory().display().to_string();
+        let settings = format!(
+            "ssl=on\nssl_cert_file='{at}/own.pem'\nssl_key_file='{at}/own.pem'\nssl_ca_file='{at}/ca.pem'\nhba_file='{at}/hba'"
+        );
+        let (cluster, server) = tokio::join!(Cluster::start(1), server.started(&settings));
+        let Some(server) = server else { return };
+        server.query(&["CREATE USER holder; CREATE USER plain PASSWORD 'canary'; CREATE USER scram PASSWORD 'canary';
+                        SET password_encryption = md5; CREATE USER hashed PASSWORD 'canary'"]);
+        let identity = format!("--client-certificate {at}/client.pem --client-key {at}/client.key");
+        let bound = "&channel_binding=require";
+        // The database is empty, so a successful login ends at the first table.
+        for (login, parameters, flags, error) in [
+            ("holder", "", "", "client certificate"),
+            ("holder", "", identity.as_str(), "no table `orgs`"),
+            ("scram:canary", bound, "", "no table `orgs`"),
+            ("hashed:canary", bound, "", "channel binding"),
+            ("plain:canary", bound, "", "channel binding"),
+        ] {
+            let line = format!("--postgres --server-ca {at}/ca.pem {flags}");
+            let mut import = import_command(&cluster, &Vec::from_iter(line.split_whitespace()));
+            let url = format!("postgres://{login}@localhost:{}/postgres?sslmode=verify-full{parameters}", server.port);
+            import.env("PEAT_STORAGE_POSTGRES_URL", url);
+            let message = finish(import).failed(1);
+            assert!(message.contains(error), "{login}: {message}");
+        }
     });
 }

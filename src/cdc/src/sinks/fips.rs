@@ -8,11 +8,15 @@ use peat_gateway_crypto::mode::IS_FIPS;
 use super::Invalid;
 use super::credentials::SinkCredentials;
 
-/// The server chooses between SCRAM, MD5 and plaintext only when the client connects, so no password is safe.
-pub(super) fn check_postgres(credentials: &SinkCredentials) -> Result<(), Invalid> {
-    if IS_FIPS && credentials.password.is_some() {
-        let remedy =
-            "use a client certificate (--client-cert and --client-key), with `cert` in pg_hba.conf";
+/// The server chooses between SCRAM, MD5 and plaintext only when the client connects. Channel binding rules out the last
+/// two, and with a verified server, SCRAM then runs only inside approved TLS. It is a listed exception (ADR 0077).
+pub(super) fn check_postgres(
+    credentials: &SinkCredentials,
+    is_bound_to_verified_tls: bool,
+) -> Result<(), Invalid> {
+    if IS_FIPS && credentials.password.is_some() && !is_bound_to_verified_tls {
+        let remedy = "add sslmode=verify-full and channel_binding=require to the URL, which rule out MD5, or use a \
+                      client certificate (--client-certificate and --client-key)";
         return Err(unusable("password", remedy));
     }
     Ok(())

@@ -143,17 +143,16 @@ pub(crate) async fn read(
     let url = url.ok_or_else(|| {
         crate::usage("set PEAT_STORAGE_POSTGRES_URL, or use --postgres-url-file FILE")
     })?;
-    let ca = arguments.server_ca.as_deref().map(|file| {
-        let unreadable =
-            |error| crate::usage(format!("could not read {}: {error}", file.display()));
-        environment.read_file(file).map_err(unreadable)
-    });
-    postgres::read(&url, ca.transpose()?).await
+    postgres::read(&url, arguments, environment).await
 }
 
 #[cfg(not(feature = "postgres"))]
 mod postgres {
-    pub(super) async fn read(_: &str, _: Option<String>) -> Result<super::Store, super::Failure> {
+    pub(super) async fn read(
+        _: &str,
+        _: &crate::Arguments,
+        _: &dyn super::Environment,
+    ) -> Result<super::Store, super::Failure> {
         let why = peat_gateway_host::missing_feature::missing_feature("postgres");
         Err(crate::usage(format!("importing from Postgres {why}")))
     }

@@ -1,5 +1,8 @@
 //! Reads the old gateway's Postgres tables in one read-only transaction.
 
+use std::path::PathBuf;
+
+use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{PostgresError, PostgresReader};
 use peat_gateway_cli::progress::ProgressMeter;
 use peat_gateway_cli::{Exit, Failure};
@@ -29,13 +32,30 @@ enum ReadError {
     NoNumber(String),
 }
 
-/// Reads the database at `url`. `ca` is the PEM bundle that verifies the server.
-pub(super) async fn read(url: &str, ca: Option<String>) -> Result<Store, Failure> {
+/// Reads the database at `url`, with the certificates that the arguments name.
+pub(super) async fn read(
+    url: &str,
+    arguments: &crate::Arguments,
+    environment: &dyn super::Environment,
+) -> Result<Store, Failure> {
+    let pem = |file: &Option<PathBuf>| -> Result<_, Failure> {
+        let Some(file) = file else { return Ok(None) };
+        let unreadable =
+            |error| crate::usage(format!("could not read {}: {error}", file.display()));
+        Ok(Some(SecretText::new(environment.read_file(file).map_err(unreadable)?)))
+    };
+    let certificates = SinkCredentials {
+        ca: pem(&arguments.server_ca)?,
+        client_certificate: pem(&arguments.client_certificate)?,
+        client_key: pem(&arguments.client_key)?,
+        ..SinkCredentials::default()
+    };
     let failure = |error: ReadError| {
         Failure::new(Exit::Failed, format!("could not read the old gateway's database: {error}"))
     };
-    let reader =
-        Box::pin(PostgresReader::connect(url, ca)).await.map_err(|error| failure(error.into()))?;
+    let reader = Box::pin(PostgresReader::connect(url, certificates))
+        .await
+        .map_err(|error| failure(error.into()))?;
     read_tables(&reader).await.map_err(failure)
 }
 

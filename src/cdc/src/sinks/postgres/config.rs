@@ -125,8 +125,8 @@ impl Kind for PostgresSink {
     }
 
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
-        fips::check_postgres(credentials)?;
         let parameters = Parameters::parse(&self.url)?;
+        fips::check_postgres(credentials, parameters.is_bound_to_verified_tls())?;
         if parameters.is("sslrootcert", "system") && credentials.ca.is_some() {
             return Err(Invalid::of(
                 "ca",

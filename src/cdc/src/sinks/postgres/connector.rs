@@ -11,7 +11,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_crypto::mode::IS_FIPS;
 use peat_gateway_crypto::tls;
 use peat_gateway_host::causes::chain;
 use peat_gateway_net::guard::{Guard, ResolveError};
@@ -230,9 +229,6 @@ impl Connector {
             {
                 "turn on ssl on the server, or use sslmode=prefer to allow plaintext"
             }
-            _ if message.ends_with("password missing") && IS_FIPS => {
-                "the server requires a password, which the FIPS build can't use; use `cert` in its pg_hba.conf"
-            }
             _ if message.ends_with("password missing") => {
                 "the server requires a password; put it in the URL or in the credentials"
             }
@@ -277,7 +273,7 @@ async fn is_read_only(client: &Client) -> Result<bool, Error> {
 
 /// Returns the settings for any host. `options` is sent only if the user set it, because poolers reject it.
 fn login(parameters: &Parameters, credentials: &SinkCredentials) -> Result<Config, Invalid> {
-    fips::check_postgres(credentials)?;
+    fips::check_postgres(credentials, parameters.is_bound_to_verified_tls())?;
     let text = |name| parameters.string.get(name);
     let positive = |name| parameters.integer(name).filter(|number| *number > 0);
     let application = text("application_name").or_else(|| text("fallback_application_name"));

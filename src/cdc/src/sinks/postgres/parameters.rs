@@ -185,6 +185,11 @@ impl Parameters {
         given.map(|(_, mode)| mode).or(implied)
     }
 
+    /// Whether the string demands a verified server, and authentication that is bound to its TLS connection.
+    pub(super) fn is_bound_to_verified_tls(&self) -> bool {
+        self.ssl_mode() == Some(SslMode::VerifyFull) && self.is("channel_binding", "require")
+    }
+
     /// Returns the user to authenticate as. libpq's default, the name of the local account, doesn't apply.
     pub(super) fn user<'a>(&'a self, credentials: &'a SinkCredentials) -> Result<&'a str, Invalid> {
         let explicit = credentials.user.as_ref().map(|user| user.expose());

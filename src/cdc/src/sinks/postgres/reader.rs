@@ -6,7 +6,7 @@ use super::config::{PostgresSink, lacks_ssl_mode};
 use super::connector::{Connector, Link};
 use super::errors::error_message;
 use crate::sinks::Kind;
-use crate::sinks::credentials::{SecretText, SinkCredentials};
+use crate::sinks::credentials::SinkCredentials;
 
 /// A connection to a server that may be read-only. The outbound policy doesn't apply, so the URL must come from the
 /// operator of this process.
@@ -15,7 +15,7 @@ pub struct PostgresReader(Link);
 /// Why a [`PostgresReader`] failed. No message contains the password.
 #[derive(Debug, thiserror::Error)]
 pub enum PostgresError {
-    /// The URL or the CA is invalid.
+    /// The URL or a certificate is invalid.
     #[error("{0}")]
     Url(String),
     /// The server can't be reached, or rejects the user.
@@ -27,18 +27,17 @@ pub enum PostgresError {
 }
 
 impl PostgresReader {
-    /// Connects to `url`. `ca` is the PEM bundle that verifies the server.
+    /// Connects to `url`. `certificates` has the CA bundle and the client's certificate, if any.
     ///
     /// # Errors
     /// The URL is invalid or the connection failed.
-    pub async fn connect(url: &str, ca: Option<String>) -> Result<Self, PostgresError> {
+    pub async fn connect(url: &str, certificates: SinkCredentials) -> Result<Self, PostgresError> {
         let mut sink =
             PostgresSink { url: url.to_owned(), schema: PostgresSink::DEFAULT_SCHEMA.to_owned() };
         if lacks_ssl_mode(&sink) {
             sink.url = sink.url_with_verified_tls();
         }
-        let mut credentials =
-            Some(SinkCredentials { ca: ca.map(SecretText::new), ..SinkCredentials::default() });
+        let mut credentials = Some(certificates);
         sink.normalize(&mut credentials);
         let connector = Connector::for_reading(&sink, &credentials.unwrap_or_default());
         let connector = connector.map_err(|invalid| PostgresError::Url(invalid.why))?;
