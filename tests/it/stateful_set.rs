@@ -230,18 +230,24 @@ fn a_pod_that_is_replaced_while_it_is_marked_as_down_causes_no_error() {
         set.report_ready(0..3, "old");
         set.start(0..3);
         set.wait_settled(3).await;
-        let pod = json!({ "metadata": { "uid": "first" }, "isReplacedBeforePatch": true });
+        let pod = json!({ "metadata": { "uid": "first" }, "stalePatches": 0 });
         set.kubernetes.patch("pods/gw-0", pod);
         let metadata = json!({ "annotations": { "peat-gateway/guard-rollouts": "true" } });
         let status = json!({ "currentRevision": "old", "updateRevision": "old" });
         set.kubernetes.patch(SET, json!({ "metadata": metadata, "status": status }));
         set.cluster.nodes[0].kill();
-        set.wait_field("pods/gw-0", "/status/conditions/0/status", json!("False"), 1..3).await;
-        assert_eq!(set.kubernetes.get("pods/gw-0")["isReplacedBeforePatch"], false);
-        set.wait_field(SET, "/spec/updateStrategy/rollingUpdate/partition", json!(3), 1..3).await;
-        for node in &set.cluster.nodes[1..3] {
-            let log = std::fs::read_to_string(&node.log).expect("the log");
-            assert!(!log.contains("field is immutable"), "{}", node.log_tail());
+        wait_for("several rejected patches", TIMEOUT, || {
+            let count = set.kubernetes.get("pods/gw-0")["stalePatches"].as_u64();
+            std::future::ready(if count > Some(4) { Ok(()) } else { Err(count) })
+        })
+        .await;
+        for pod in 1..3 {
+            set.wait_contains(
+                pod,
+                "/metrics",
+                "peat_kubernetes_failing{duty=\"kubernetes_rollout\"} 0",
+            )
+            .await;
         }
     });
 }

@@ -91,8 +91,9 @@ async fn handle(
     } else if method == Method::PATCH {
         let patch: Value = serde_json::from_str(&patch).map_err(|_| StatusCode::BAD_REQUEST)?;
         let uid = &patch["metadata"]["uid"];
-        if object["isReplacedBeforePatch"] == true && uid.is_string() {
-            object["isReplacedBeforePatch"] = json!(false);
+        // A test can't replace an object between a node's read and its patch, so this field makes every UID stale.
+        if let Some(count) = object["stalePatches"].as_u64().filter(|_| uid.is_string()) {
+            object["stalePatches"] = json!(count + 1);
             // The real API validates the patched object, in which the UID has changed.
             let message =
                 format!("Pod is invalid: metadata.uid: Invalid value: {uid}: field is immutable");
