@@ -10,6 +10,8 @@ const BROTLI_KIB_MAX = 250;
 const MAP_LIBRARY_GZIP_KIB_MAX = 1200;
 /** The placeholder in src/lib/map/library.ts. */
 const MAP_LIBRARY_INTEGRITY = 'MAP_LIBRARY_INTEGRITY';
+/** SvelteKit fixes this when it builds, but a proxy may add a path before it. See src/lib/root.ts. */
+const ROUTER_BASE = 'base: "/_"';
 
 const hashOf = (text) => `sha256-${createHash('sha256').update(text).digest('base64')}`;
 
@@ -29,9 +31,11 @@ async function buildMapLibrary() {
 
 const mapLibrary = await buildMapLibrary();
 const template = readFileSync('.svelte-kit/site/index.html', 'utf8');
-if (!template.includes(MAP_LIBRARY_INTEGRITY))
-  throw new Error(`the built page has no ${MAP_LIBRARY_INTEGRITY}`);
-const page = template.replaceAll(MAP_LIBRARY_INTEGRITY, hashOf(mapLibrary));
+for (const part of [MAP_LIBRARY_INTEGRITY, ROUTER_BASE])
+  if (!template.includes(part)) throw new Error(`the built page has no ${part}`);
+const page = template
+  .replaceAll(MAP_LIBRARY_INTEGRITY, hashOf(mapLibrary))
+  .replace(ROUTER_BASE, `base: location.pathname.split("/_/")[0] + "/_"`);
 
 function hashes(pattern) {
   const found = [...page.matchAll(pattern)].map(([, text]) => hashOf(text));

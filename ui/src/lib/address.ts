@@ -2,10 +2,11 @@
 
 import { goto } from '$app/navigation';
 import { page } from '$app/state';
+import { PAGES } from '#lib/root.ts';
 
 /** Builds a page URL from a template, encoding each value. */
 export function to(parts: TemplateStringsArray, ...values: (string | number)[]): string {
-  return '/_' + String.raw(parts, ...values.map(encodeURIComponent));
+  return PAGES + String.raw(parts, ...values.map(encodeURIComponent));
 }
 
 export function param(name: string): string {

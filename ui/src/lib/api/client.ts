@@ -13,6 +13,7 @@ import {
   type Schemas,
   urlOf,
 } from '#lib/api/routes.ts';
+import { requestUrl } from '#lib/root.ts';
 import { parseJson } from '#lib/text/json.ts';
 
 const RETRY_DELAY_MS_MIN = 200;
@@ -48,7 +49,11 @@ async function attempt<T>(
   // Without a quorum, a node can't catch up. The cache then drops responses older than what it has.
   if (connection.index && !connection.staleSince) headers.set('x-peat-min-index', String(connection.index));
   try {
-    const response = await fetch(url, { signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS), ...init, headers });
+    const response = await fetch(requestUrl(url), {
+      signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS),
+      ...init,
+      headers,
+    });
     if (!response.ok)
       return {
         problem: await Problem.ofResponse(response),
@@ -84,7 +89,7 @@ async function recovers(problem: Problem, url: string, tries: number): Promise<b
 let quorumCheck: Promise<void> | undefined;
 
 async function checkQuorum() {
-  const health: Partial<Schemas['HealthView']> = await fetch('/health', {
+  const health: Partial<Schemas['HealthView']> = await fetch(requestUrl('/health'), {
     signal: AbortSignal.timeout(FAILOVER_MS),
   })
     .then((response) => response.json())

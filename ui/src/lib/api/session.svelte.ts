@@ -5,6 +5,7 @@ import { getReply, send } from '#lib/api/client.ts';
 import { connection } from '#lib/api/connection.svelte.ts';
 import { Problem } from '#lib/api/problem.ts';
 import type { AnswerOf } from '#lib/api/routes.ts';
+import { ROOT } from '#lib/root.ts';
 
 export type Scope = { org_id?: string | null; app_id?: string | null };
 
@@ -18,7 +19,7 @@ class Session {
   ended = $state(false);
   #waiting: (() => void)[] = [];
   #usedAt = 0;
-  #tabs = new BroadcastChannel('peat.session');
+  #tabs = new BroadcastChannel(`peat.session${ROOT}`);
 
   async start() {
     connection.signInAgain = () => {

@@ -2,6 +2,7 @@ import { createParser } from 'eventsource-parser';
 import { delay, retryDelayMs } from '#lib/api/client.ts';
 import { connection } from '#lib/api/connection.svelte.ts';
 import { Problem } from '#lib/api/problem.ts';
+import { requestUrl } from '#lib/root.ts';
 
 /** Idle timeout after which the stream reconnects. The gateway sends a comment every few seconds. */
 const SILENCE_MS_MAX = 20_000;
@@ -32,7 +33,7 @@ export async function followStream(
       },
     });
     try {
-      const response = await fetch(url, {
+      const response = await fetch(requestUrl(url), {
         headers,
         cache: 'no-store',
         signal: AbortSignal.any([stop, silence.signal]),

@@ -8,6 +8,7 @@ import { flow } from '#lib/api/flow.svelte.ts';
 import { session } from '#lib/api/session.svelte.ts';
 import { type StreamMessage, followStream, whileVisible } from '#lib/api/stream.ts';
 import { hasMajority } from '#lib/cluster/members.ts';
+import { ROOT, requestUrl } from '#lib/root.ts';
 
 const HELLO_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 5000;
@@ -80,7 +81,7 @@ let probing = false;
 async function probeMajority() {
   if (probing) return;
   probing = true;
-  const response = await fetch('/orgs?limit=1', {
+  const response = await fetch(requestUrl('/orgs?limit=1'), {
     headers: { 'x-peat-background': '1' },
     signal: AbortSignal.timeout(2 * POLL_INTERVAL_MS),
   }).catch(() => undefined);
@@ -93,10 +94,10 @@ async function probeMajority() {
 /** Keeps everything on screen current, until the returned function is called. */
 export function startWatching(): () => void {
   const stop = new AbortController();
-  const channel = new BroadcastChannel('peat.watch');
+  const channel = new BroadcastChannel(`peat.watch${ROOT}`);
   channel.onmessage = ({ data }) => receive(data);
   // Web Locks are unavailable over plain HTTP, except on localhost.
-  if (navigator.locks) void navigator.locks.request('peat.watch', () => lead(stop.signal, channel));
+  if (navigator.locks) void navigator.locks.request(channel.name, () => lead(stop.signal, channel));
   else whileVisible(stop.signal, lead);
 
   void flow.load();

@@ -4,6 +4,7 @@ import { readOnce } from '#lib/api/client.ts';
 import { connection } from '#lib/api/connection.svelte.ts';
 import { entryHash } from '#lib/audit/chain.ts';
 import { fetchEntry } from '#lib/audit/log.ts';
+import { ROOT } from '#lib/root.ts';
 
 interface Memory {
   number: number;
@@ -17,7 +18,7 @@ export interface Testimony {
   same: boolean;
 }
 
-const keyOf = (org_id?: string) => `peat.witness ${org_id ?? ''}`;
+const keyOf = (org_id?: string) => `peat.witness${ROOT} ${org_id ?? ''}`;
 
 export function forgetChain(org_id?: string) {
   localStorage.removeItem(keyOf(org_id));

@@ -29,6 +29,7 @@
   import { coordinates, latestValues, readWithUnits, unitOnMap } from '#lib/devices/units.ts';
   import ClockFault from '#lib/documents/ClockFault.svelte';
   import ActButton from '#lib/forms/ActButton.svelte';
+  import { requestUrl } from '#lib/root.ts';
   import { inWords } from '#lib/text/names.ts';
   import { TIME_UNITS, amount, exactQuantity } from '#lib/text/units.ts';
 
@@ -107,7 +108,7 @@
     {#if session.may('certificate:read', formation)}
       <Filter name="selector" label="Selector" placeholder="{SELECTOR_EXAMPLE}, then Enter" onEnter />
     {/if}
-    <a class="button" href={exportUrl} download>Export CSV</a>{/snippet}
+    <a class="button" href={requestUrl(exportUrl)} download>Export CSV</a>{/snippet}
   {#snippet cells(device)}
     {const unit = $derived(device.unit)}
     {const relay = $derived(relayOf(device))}

@@ -3,6 +3,7 @@
   import { urlOf } from '#lib/api/routes.ts';
   import type { DocumentRef } from '#lib/documents/acts.ts';
   import { clockParam } from '#lib/documents/clock.ts';
+  import { requestUrl } from '#lib/root.ts';
 
   const ROUTE = '/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions/export';
 
@@ -14,7 +15,7 @@
 {#each formats as format (format)}
   <a
     class="button"
-    href={urlOf(ROUTE, document, { format: format.toLowerCase(), clock: clockParam() })}
+    href={requestUrl(urlOf(ROUTE, document, { format: format.toLowerCase(), clock: clockParam() }))}
     download
   >
     {label}

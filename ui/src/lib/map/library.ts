@@ -1,10 +1,11 @@
 // Loads the map's libraries and outlines, which are several times the size of the page, when a map is first shown.
 
 import { delay, retryDelayMs } from '#lib/api/client.ts';
+import { PAGES } from '#lib/root.ts';
 
 export type Library = typeof import('#lib/map/library.bundle.ts');
 
-const ADDRESS = '/_/map.js';
+const ADDRESS = `${PAGES}/map.js`;
 /** scripts/package.js replaces this with the script's hash, which the content security policy allows. */
 const INTEGRITY = 'MAP_LIBRARY_INTEGRITY';
 /** During a rolling upgrade, a request may reach a node with another build, whose script the browser rejects. */

@@ -4,10 +4,10 @@
 import type { GridLayer } from 'leaflet';
 import type { Source } from 'pmtiles';
 import { delay, retryDelayMs } from '#lib/api/client.ts';
-import { urlOf } from '#lib/api/routes.ts';
 import type { Library } from '#lib/map/library.ts';
 import { rasterLayer } from '#lib/map/rasterTiles.ts';
 import { DRAWN_LAYERS, vectorLayer } from '#lib/map/vectorTiles.ts';
+import { PAGES, requestUrl } from '#lib/root.ts';
 
 /** Another node may serve a read of the archive that failed. */
 const READ_TRIES_MAX = 3;
@@ -32,7 +32,7 @@ interface Metadata {
 }
 
 export async function readTileSetting(): Promise<TileSetting | undefined> {
-  const response = await fetch('/_/', { method: 'HEAD', cache: 'no-store' }).catch(() => undefined);
+  const response = await fetch(`${PAGES}/`, { method: 'HEAD', cache: 'no-store' }).catch(() => undefined);
   const header = (name: string) => decodeURIComponent(response?.headers.get(name) ?? '');
   const credit = header('x-peat-tile-credit');
   if (header('x-peat-tile-archive')) return { credit };
@@ -70,7 +70,7 @@ function serverTiles(library: Library, template: string, credit: string, report:
 }
 
 function archiveSource({ EtagMismatch, FetchSource }: Library, report: Report): Source {
-  const source = new FetchSource(urlOf('/map/tiles', {}), new Headers({ 'x-peat-background': '1' }));
+  const source = new FetchSource(requestUrl('/map/tiles'), new Headers({ 'x-peat-background': '1' }));
   return {
     getKey: () => source.getKey(),
     async getBytes(offset, length, signal, etag) {

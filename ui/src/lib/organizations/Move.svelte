@@ -6,6 +6,7 @@
   import Part from '#lib/components/Part.svelte';
   import State from '#lib/components/State.svelte';
   import { moveSteps } from '#lib/organizations/move.ts';
+  import { requestUrl } from '#lib/root.ts';
   import { inWords } from '#lib/text/names.ts';
   import { commandLine } from '#lib/text/shell.ts';
 
@@ -27,7 +28,7 @@
   </p>
   {#if move.state === 'stopped' && session.may('cluster:save-snapshot')}
     <div class="row">
-      <a class="button" href={urlOf('/orgs/{org_id}/move/snapshot', { org_id })} download>
+      <a class="button" href={requestUrl(urlOf('/orgs/{org_id}/move/snapshot', { org_id }))} download>
         Download the snapshot
       </a>
     </div>

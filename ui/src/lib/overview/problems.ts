@@ -6,6 +6,7 @@ import { finishUpgrade } from '#lib/cluster/acts.ts';
 import type { ClusterStatus } from '#lib/cluster/members.ts';
 import { formationName, formationPage } from '#lib/formations/acts.ts';
 import type { Need } from '#lib/overview/needs.ts';
+import { ROOT } from '#lib/root.ts';
 import { asSentence, compareNames, inWords, shortId, withMarks } from '#lib/text/names.ts';
 import { amount, counted } from '#lib/text/units.ts';
 
@@ -50,7 +51,7 @@ export function needOf(
     text: withMarks(title || inWords(kind)),
     detail: asSentence(message).replaceAll('`', ''),
     since,
-    href: link || to`/orgs`,
+    href: link ? ROOT + link : to`/orgs`,
     act: actOf(kind, cluster),
   };
 }

@@ -4,6 +4,7 @@
   import { page } from '$app/state';
   import { to } from '#lib/address.ts';
   import { formationName, formationPage } from '#lib/formations/acts.ts';
+  import { ROOT } from '#lib/root.ts';
   import { currentFormation, readFormations, remember } from '#lib/shell/current.ts';
 
   const current = $derived(currentFormation());
@@ -13,7 +14,7 @@
 
   function choose(name: string) {
     const [org_id, app_id] = name.split('/');
-    const [, , , , ofOrganization = '', , ofFormation = ''] = page.url.pathname.split('/');
+    const [, , , , ofOrganization = '', , ofFormation = ''] = page.url.pathname.slice(ROOT.length).split('/');
     remember({ org_id, app_id });
     if (!page.params.org_id) return;
     const target = page.params.app_id

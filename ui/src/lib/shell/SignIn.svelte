@@ -10,6 +10,7 @@
   import Notice from '#lib/components/Notice.svelte';
   import Field from '#lib/forms/Field.svelte';
   import { preferences } from '#lib/preferences.svelte.ts';
+  import { ROOT } from '#lib/root.ts';
 
   const WRONG_TOKEN = new Problem(
     401,
@@ -28,7 +29,9 @@
   const notice = $derived(platform.data?.notice);
   const methods = $derived(read('/session/methods', {}, { org_id: organization.trim() }));
   // If a page is already open, sign in through a popup, so that the page keeps its state.
-  const returnTo = $derived(session.ended ? to`/login?window=1` : page.url.pathname + page.url.search);
+  const returnTo = $derived(
+    (session.ended ? to`/login?window=1` : page.url.pathname + page.url.search).slice(ROOT.length),
+  );
 
   // The banner keeps this response in the cache, so it may be old by the time a session ends.
   onMount(() => void platform.refresh());

@@ -5,6 +5,7 @@ import { read } from '#lib/api/cache.ts';
 import { flow } from '#lib/api/flow.svelte.ts';
 import { type Scope, session } from '#lib/api/session.svelte.ts';
 import { deviceName } from '#lib/devices/presence.ts';
+import { ROOT } from '#lib/root.ts';
 import { currentFormation, currentOrganization, readOrganizations, sectionPage } from '#lib/shell/current.ts';
 import { sinkName } from '#lib/sinks/states.ts';
 import { shortId } from '#lib/text/names.ts';
@@ -94,13 +95,13 @@ function titleOf(segment: string): string {
 
 /** Returns the breadcrumb trail of the current page. */
 export function breadcrumbs() {
-  const path = page.url.pathname.split('/');
+  const path = page.url.pathname.slice(ROOT.length).split('/');
   const crumbs = (page.route.id ?? '')
     .split('/')
     .flatMap((segment, index) =>
       ['', 'formations', 'members'].includes(segment)
         ? []
-        : { title: titleOf(segment), href: path.slice(0, index + 2).join('/') },
+        : { title: titleOf(segment), href: ROOT + path.slice(0, index + 2).join('/') },
     );
   return crumbs.length ? crumbs : [{ title: 'Overview', href: to`/` }];
 }

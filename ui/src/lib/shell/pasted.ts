@@ -1,7 +1,9 @@
+import { PAGES } from '#lib/root.ts';
+
 /** Returns the page that shows an API path. Objects without a page of their own open as a row of their list. */
 export function pageOfPath(path: string, formation?: string | null): string {
   return (
-    '/_' +
+    PAGES +
     path
       .replace(/^\/orgs\/([^/]+)\/formations\/([^/]+)\/enrollments\/(\w+).*/, '/inbox?open=$1/$2/$3')
       .replace(
@@ -25,6 +27,8 @@ export function pageOfPath(path: string, formation?: string | null): string {
 export function pageOfPasted(text: string): string | undefined {
   const path = text
     .trim()
-    .match(/^(?:https?:\/\/[^/]+)?(?:\/_)?(\/(?:orgs|cluster|access|inbox|enrollments)\b\S*)$/)?.[1];
+    .match(
+      /^(?:https?:\/\/[^/]+(?:\/[\w.~-]+)*?)?(?:\/_)?(\/(?:orgs|cluster|access|inbox|enrollments)\b\S*)$/,
+    )?.[1];
   return path && pageOfPath(path);
 }

@@ -1,3 +1,4 @@
+import { requestUrl } from '#lib/root.ts';
 import { parseDuration } from '#lib/text/durations.ts';
 import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
@@ -36,5 +37,5 @@ export function periodOption(typed: string): string {
 /** Builds a curl command, for requests that have no CLI equivalent. */
 export function curlLine(method: string, path: string, body?: object): string {
   const json = body ? ` --json ${shellWord(JSON.stringify(body))}` : '';
-  return `curl -X ${method} -H "Authorization: Bearer $PEAT_ADMIN_TOKEN" ${shellWord(location.origin + path)}${json}`;
+  return `curl -X ${method} -H "Authorization: Bearer $PEAT_ADMIN_TOKEN" ${shellWord(location.origin + requestUrl(path))}${json}`;
 }

@@ -3,6 +3,7 @@
   import Code from '#lib/components/Code.svelte';
   import Heading from '#lib/components/Heading.svelte';
   import Part from '#lib/components/Part.svelte';
+  import { requestUrl } from '#lib/root.ts';
   import { destinations } from '#lib/shell/destinations.ts';
 
   const KEYS = [
@@ -27,8 +28,10 @@
 
 <Heading title="Help" about="A page's URL is /_ followed by the API path of the resource that it shows.">
   <a class="button" href={to`/help/api`}>API reference</a>
-  <a class="button" href="/openapi.json" download>Download the OpenAPI document</a>
-  <a class="button" href="/schemas" download="schemas.json">Download the list of event schemas</a>
+  <a class="button" href={requestUrl('/openapi.json')} download>Download the OpenAPI document</a>
+  <a class="button" href={requestUrl('/schemas')} download="schemas.json">
+    Download the list of event schemas
+  </a>
 </Heading>
 <div class="columns">
   <Part title="Keyboard shortcuts">

@@ -9,6 +9,7 @@
   import Table from '#lib/components/Table.svelte';
   import Time from '#lib/components/Time.svelte';
   import ActButton from '#lib/forms/ActButton.svelte';
+  import { requestUrl } from '#lib/root.ts';
   import { compareNames } from '#lib/text/names.ts';
   import { commandLine } from '#lib/text/shell.ts';
   import { byteSize, duration } from '#lib/text/units.ts';
@@ -22,7 +23,7 @@
       {#if session.may('cluster:save-snapshot')}
         <a
           class="button"
-          href={urlOf('/cluster/snapshot', {}, { consistency: connection.staleSince && 'stale' })}
+          href={requestUrl(urlOf('/cluster/snapshot', {}, { consistency: connection.staleSince && 'stale' }))}
           download
         >
           Download a snapshot

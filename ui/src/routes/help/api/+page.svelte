@@ -9,6 +9,7 @@
   import OperationDetails from '#lib/reference/OperationDetails.svelte';
   import Prose from '#lib/reference/Prose.svelte';
   import { type OpenApi, operationsOf, search } from '#lib/reference/openapi.ts';
+  import { requestUrl } from '#lib/root.ts';
 
   const source = read('/openapi.json', {});
   const api = $derived(source.data as unknown as OpenApi | undefined);
@@ -24,7 +25,7 @@
 </script>
 
 <Heading title="API reference" about={api?.info.description}>
-  <a class="button" href="/openapi.json" download>Download the OpenAPI document</a>
+  <a class="button" href={requestUrl('/openapi.json')} download>Download the OpenAPI document</a>
 </Heading>
 <Loaded {source}>
   <div class="row filters">

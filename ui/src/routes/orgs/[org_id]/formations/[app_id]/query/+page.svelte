@@ -15,6 +15,7 @@
   import { cellText, deriveColumns, valueAt } from '#lib/documents/columns.ts';
   import { readMatches } from '#lib/documents/matches.ts';
   import type { Choice } from '#lib/forms/fields.ts';
+  import { requestUrl } from '#lib/root.ts';
   import { withMarks } from '#lib/text/names.ts';
   import { matches } from '#lib/text/units.ts';
 
@@ -105,7 +106,9 @@
       {#each Object.entries(FORMATS) as [format, label] (format)}
         <a
           class="button"
-          href={urlOf('/orgs/{org_id}/formations/{app_id}/query/export', params, { ...query, format })}
+          href={requestUrl(
+            urlOf('/orgs/{org_id}/formations/{app_id}/query/export', params, { ...query, format }),
+          )}
           download
         >
           Export {label}
