@@ -77,6 +77,7 @@ mod recovery;
 mod released_cli;
 mod released_peers;
 mod repair_rollout;
+mod reverse_proxies;
 mod rotation;
 mod secrets;
 mod shared_port;

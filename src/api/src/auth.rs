@@ -134,7 +134,7 @@ async fn identify(
                 None => configured(&api.access, request, origin).await?,
             }
         }
-        None if let Some(secret) = cookie::session(request, origin)? => {
+        None if let Some(secret) = cookie::session(api, request, origin)? => {
             match Box::pin(identify_credential(api, route, request, api.credential(secret, origin)))
                 .await
             {

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
-use peat_gateway_api_types::query::{ErasureQuery, PageQuery, ScopeQuery};
+use peat_gateway_api_types::query::{DocumentKeyQuery, ErasureQuery, PageQuery, ScopeQuery};
 use peat_gateway_api_types::{
     ApplicationKeyBody, ApplicationKeyView, DocumentStatus, DocumentTotalsView, PoliciesBody,
     PoliciesView, Resolution, SinkDecoding,
@@ -14,7 +14,7 @@ use utoipa_axum::routes;
 use super::Api;
 use super::paging::Paging;
 use super::request::{
-    Body, Empty, Ids, OptionalBody, ReadRequest, WriteRequest, WriteRequestWithQuery,
+    Body, Empty, Ids, OptionalBody, ReadRequest, WriteRequest, WriteRequestWithQuery, document_key,
 };
 use super::response::{ApiResponse, HandlerResult};
 use super::scope::{paged, parse_scope};
@@ -96,13 +96,15 @@ async fn list_document_totals(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/status",
     tag = "documents",
+    params(DocumentKeyQuery),
     responses((status = 200, body = DocumentStatus))
 )]
 async fn get_document_status(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    request: ReadRequest<()>,
+    request: ReadRequest<DocumentKeyQuery>,
 ) -> HandlerResult<DocumentStatus> {
+    let key = document_key(key, request.parameters)?;
     let reply = api.service.documents.status(&request.call, (&org, &app), &key).await?;
     Ok(ApiResponse::of(reply, |view| view))
 }
@@ -114,14 +116,18 @@ async fn get_document_status(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/erase",
     tag = "documents",
-    params(ErasureQuery),
+    params(DocumentKeyQuery, ErasureQuery),
     responses((status = 202, body = DocumentStatus))
 )]
 async fn erase_document(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    WriteRequestWithQuery(request, query): WriteRequestWithQuery<Empty, ErasureQuery>,
+    WriteRequestWithQuery(request, (query, key_query)): WriteRequestWithQuery<
+        Empty,
+        (ErasureQuery, DocumentKeyQuery),
+    >,
 ) -> HandlerResult<DocumentStatus> {
+    let key = document_key(key, key_query)?;
     let allows_unknown = query.unknown == Some(true);
     Ok(accepted(
         api.service.documents.erase(&request.call, &org, &app, &key, allows_unknown).await?,
@@ -134,14 +140,19 @@ async fn erase_document(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/resolve",
     tag = "documents",
+    params(DocumentKeyQuery),
     request_body = Option<Resolution>,
     responses((status = 202, body = DocumentStatus))
 )]
 async fn resolve_document(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    request: WriteRequest<OptionalBody<Resolution>>,
+    WriteRequestWithQuery(request, key_query): WriteRequestWithQuery<
+        OptionalBody<Resolution>,
+        DocumentKeyQuery,
+    >,
 ) -> HandlerResult<DocumentStatus> {
+    let key = document_key(key, key_query)?;
     let heads = request.body.0.heads.as_deref();
     Ok(accepted(api.service.documents.resolve(&request.call, (&org, &app), &key, heads).await?))
 }

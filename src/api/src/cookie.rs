@@ -5,15 +5,23 @@ use axum::http::{HeaderMap, header};
 use peat_gateway_control::access::Secret;
 use peat_gateway_control::{Error, Kind};
 
+use super::Api;
 use super::origin::Origin;
 
 /// The header required on every cookie-authenticated write. A cross-origin page can't send it, because CORS
 /// is not enabled.
 const UI: &str = "x-peat-ui";
 
-/// Returns the session cookie's name. The `__Host-` prefix requires the `Secure` attribute.
-pub(super) fn name(origin: &Origin) -> &'static str {
+/// Returns what the names of all cookies begin with. The `__Host-` prefix requires the `Secure` attribute.
+pub(super) fn prefix(origin: &Origin) -> &'static str {
     if origin.private { "__Host-peat" } else { "peat" }
+}
+
+/// Returns the session cookie's name. It names the cluster, because gateways on one host name share their cookies,
+/// whatever their ports.
+fn name(api: &Api, origin: &Origin) -> String {
+    let cluster = api.service.status.cluster_id().unwrap_or_default();
+    format!("{}-{}", prefix(origin), hex::encode(&cluster[..4]))
 }
 
 /// Returns a cookie's last attribute. Browsers don't store `Secure` cookies that a remote host sets over plain HTTP.
@@ -22,15 +30,15 @@ pub(super) fn secure_attribute(origin: &Origin) -> &'static str {
 }
 
 /// Returns the `Set-Cookie` value that signs a browser in.
-pub(super) fn set(secret: &Secret, origin: &Origin) -> String {
-    let name = name(origin);
+pub(super) fn set(api: &Api, secret: &Secret, origin: &Origin) -> String {
+    let name = name(api, origin);
     let secure = secure_attribute(origin);
     format!("{name}={}; Path=/; HttpOnly; SameSite=Strict{secure}", *secret.text())
 }
 
 /// Returns the `Set-Cookie` value that signs a browser out.
-pub(super) fn clear(origin: &Origin) -> String {
-    let name = name(origin);
+pub(super) fn clear(api: &Api, origin: &Origin) -> String {
+    let name = name(api, origin);
     let secure = secure_attribute(origin);
     format!("{name}=; Max-Age=0; Path=/; HttpOnly; SameSite=Strict{secure}")
 }
@@ -52,8 +60,12 @@ pub(super) fn value<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
 /// # Errors
 /// `cross_site_request` if another page made the request, or if a write lacks the headers that the gateway's
 /// own page sends.
-pub(super) fn session(request: &Parts, origin: &Origin) -> Result<Option<Secret>, Error> {
-    let Some(secret) = value(&request.headers, name(origin)).and_then(Secret::parse) else {
+pub(super) fn session(
+    api: &Api,
+    request: &Parts,
+    origin: &Origin,
+) -> Result<Option<Secret>, Error> {
+    let Some(secret) = value(&request.headers, &name(api, origin)).and_then(Secret::parse) else {
         return Ok(None);
     };
     let is_trusted = match is_from_own_page(request) {

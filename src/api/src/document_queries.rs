@@ -9,7 +9,8 @@ use axum::http::{HeaderName, Uri, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream;
 use peat_gateway_api_types::query::{
-    AsOfQuery, ContentQuery, PageQuery, QueryFormatQuery, TotalQuery, VersionsQuery,
+    AsOfQuery, ContentQuery, DocumentKeyQuery, PageQuery, QueryFormatQuery, TotalQuery,
+    VersionsQuery,
 };
 use peat_gateway_api_types::{ObservedVersion, QueryResult};
 use peat_gateway_control::documents::queries::{Format, QueryExport, QueryPage};
@@ -22,7 +23,7 @@ use super::Api;
 use super::layers::INDEX;
 use super::paging::{Paging, cursor_after, next_page_url};
 use super::problem::Failure;
-use super::request::{Ids, ReadRequest};
+use super::request::{Ids, ReadRequest, document_key};
 use super::response::{ApiResponse, HandlerResult};
 
 /// An export is aborted if the client reads nothing for this long.
@@ -157,16 +158,17 @@ fn body_of(mut export: QueryExport) -> Body {
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions",
     tag = "documents",
-    params(VersionsQuery, PageQuery),
+    params(DocumentKeyQuery, VersionsQuery, PageQuery),
     responses((status = 200, body = [ObservedVersion]))
 )]
 async fn list_document_versions(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
     uri: Uri,
-    request: ReadRequest<(VersionsQuery, PageQuery)>,
+    request: ReadRequest<(VersionsQuery, PageQuery, DocumentKeyQuery)>,
 ) -> HandlerResult<Vec<ObservedVersion>> {
-    let (query, page) = request.parameters;
+    let (query, page, key_query) = request.parameters;
+    let key = document_key(key, key_query)?;
     let reply = api
         .service
         .documents
@@ -182,7 +184,7 @@ async fn list_document_versions(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions/export",
     tag = "documents",
-    params(VersionsQuery, QueryFormatQuery),
+    params(DocumentKeyQuery, VersionsQuery, QueryFormatQuery),
     responses((
         status = 200,
         content((String = "application/x-ndjson"), (String = "text/csv"), (String = "application/geo+json"))
@@ -191,9 +193,10 @@ async fn list_document_versions(
 async fn export_document_versions(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    request: ReadRequest<(VersionsQuery, QueryFormatQuery)>,
+    request: ReadRequest<(VersionsQuery, QueryFormatQuery, DocumentKeyQuery)>,
 ) -> Result<Response, Failure> {
-    let (query, format) = request.parameters;
+    let (query, format, key_query) = request.parameters;
+    let key = document_key(key, key_query)?;
     let format = Format::parse(format.format.as_deref()).map_err(Error::from)?;
     let banner = api.service.settings.banner().await?.map(|banner| banner.text);
     let Reply { value: file, index } = api

@@ -4,7 +4,8 @@ use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::query::{
     AsOfQuery, DocumentChangesQuery, DocumentDecodingQuery, DocumentFilterQuery, DocumentForm,
-    DocumentOrder, DocumentOrderQuery, DocumentQuery, KeyCountQuery, ListQuery, PageQuery,
+    DocumentKeyQuery, DocumentOrder, DocumentOrderQuery, DocumentQuery, KeyCountQuery, ListQuery,
+    PageQuery,
 };
 use peat_gateway_api_types::{DocumentChange, DocumentCounts, DocumentView, SummaryView};
 use peat_gateway_control::documents::listing::{ListingPage, Selection};
@@ -17,7 +18,7 @@ use utoipa_axum::routes;
 use super::Api;
 use super::paging::{Paging, cursor_after, next_page_url, page_limit};
 use super::query::invalid_parameter;
-use super::request::{Ids, ReadRequest};
+use super::request::{Ids, ReadRequest, document_key};
 use super::response::{ApiResponse, HandlerResult};
 use super::selection::Selection as RowSelection;
 use super::selection::documents::NewestFirst;
@@ -112,20 +113,21 @@ async fn count_documents(
     Ok(ApiResponse::of(reply, |counts| counts))
 }
 
-/// Returns a document with its content. Percent-encode the key; a `/` in it is `%2F`.
+/// Returns a document with its content. Percent-encode the key, or pass it in the query.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}",
     tag = "documents",
-    params(DocumentQuery, DocumentDecodingQuery, AsOfQuery),
+    params(DocumentKeyQuery, DocumentQuery, DocumentDecodingQuery, AsOfQuery),
     responses((status = 200, body = DocumentView))
 )]
 async fn get_document(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    request: ReadRequest<(DocumentQuery, DocumentDecodingQuery, AsOfQuery)>,
+    request: ReadRequest<(DocumentQuery, DocumentDecodingQuery, AsOfQuery, DocumentKeyQuery)>,
 ) -> HandlerResult<DocumentView> {
-    let (DocumentQuery { form, heads, fields }, decoding, as_of) = request.parameters;
+    let (DocumentQuery { form, heads, fields }, decoding, as_of, key_query) = request.parameters;
+    let key = document_key(key, key_query)?;
     if as_of.at.is_some()
         && (heads.is_some() || fields == Some(true) || form == Some(DocumentForm::Stored))
     {
@@ -162,16 +164,17 @@ async fn get_document(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/changes",
     tag = "documents",
-    params(DocumentChangesQuery),
+    params(DocumentKeyQuery, DocumentChangesQuery),
     responses((status = 200, body = [DocumentChange]))
 )]
 async fn list_document_changes(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
     uri: Uri,
-    request: ReadRequest<DocumentChangesQuery>,
+    request: ReadRequest<(DocumentChangesQuery, DocumentKeyQuery)>,
 ) -> HandlerResult<Vec<DocumentChange>> {
-    let DocumentChangesQuery { before, limit } = request.parameters;
+    let (DocumentChangesQuery { before, limit }, key_query) = request.parameters;
+    let key = document_key(key, key_query)?;
     let limit = page_limit(limit)?;
     let reply = api
         .service

@@ -127,6 +127,11 @@ async fn respond(api: Api, mut request: Request, next: Next) -> Response {
     response = problem::describe(response, &context.request_id);
     let headers = response.headers_mut();
     protect(&method, headers);
+    if headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind == "text/event-stream") {
+        // A proxy that buffers or compresses a stream holds its messages back.
+        headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store, no-transform"));
+        headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
+    }
     if !headers.contains_key(INDEX) {
         // The response can't reflect anything newer than this node's current applied index.
         headers.insert(INDEX, api.service.status.applied_index().into());

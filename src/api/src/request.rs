@@ -8,7 +8,9 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, header};
 use http_body_util::LengthLimitError;
 use peat_gateway_api_types::Checked;
-use peat_gateway_api_types::query::{ConsistencyQuery, MinIndexQuery, ReadConsistency};
+use peat_gateway_api_types::query::{
+    ConsistencyQuery, DocumentKeyQuery, MinIndexQuery, ReadConsistency,
+};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::requests::limits::BODY_BYTES_MAX;
 use peat_gateway_control::{Call, Error, Kind};
@@ -41,6 +43,17 @@ impl<T: DeserializeOwned + Send> FromRequestParts<Api> for Ids<T> {
         ids.map(|Path(ids)| Self(ids)).map_err(|rejection| {
             Failure(Error::new(Kind::Invalid, "invalid_path", rejection.body_text()))
         })
+    }
+}
+
+/// Returns a document's key, from the path or from the query that stands in for it.
+pub(super) fn document_key(in_path: String, query: DocumentKeyQuery) -> Result<String, Error> {
+    match query.document_id {
+        None => Ok(in_path),
+        Some(key) if in_path == DocumentKeyQuery::PLACEHOLDER => Ok(key),
+        Some(_) => {
+            Err(invalid_parameter("document_id", "requires `-` in place of the key in the path"))
+        }
     }
 }
 
@@ -219,7 +232,7 @@ pub(super) fn unreadable(error: &axum::Error, bytes_max: usize) -> Error {
     Error::new(Kind::Invalid, "unreadable_body", format!("failed to read the body: {error}"))
 }
 
-/// Parses `If-Match`: a single strong entity tag issued by the gateway, or `*`.
+/// Parses `If-Match`: a single entity tag issued by the gateway, or `*`.
 fn if_match(headers: &HeaderMap) -> Result<Option<u64>, Error> {
     let mut values = headers.get_all(header::IF_MATCH).iter();
     let Some(value) = values.next() else {
@@ -239,15 +252,11 @@ fn if_match(headers: &HeaderMap) -> Result<Option<u64>, Error> {
     if tag == "*" {
         return Ok(None);
     }
-    let (weak, tag) = tag.strip_prefix("W/").map_or((false, tag), |tag| (true, tag));
+    // A proxy that compresses a response marks its tag as weak, but that still names exactly one revision.
+    let tag = tag.strip_prefix("W/").unwrap_or(tag);
     let quoted = tag.strip_prefix('"').and_then(|tag| tag.strip_suffix('"'));
     let digits = quoted.filter(|tag| tag.bytes().all(|b| b.is_ascii_digit()));
     let revision: u64 = digits.and_then(|tag| tag.parse().ok()).ok_or_else(malformed)?;
-    if weak {
-        // Weak tags never match in If-Match. (RFC 9110 §13.1.1)
-        let detail = "a weak entity tag never matches; send the ETag header value unchanged";
-        return Err(Error::new(Kind::PreconditionFailed, "precondition_failed", detail));
-    }
     Ok(Some(revision))
 }
 
@@ -280,7 +289,10 @@ fn idempotency(parts: &Parts, body: &[u8]) -> Result<Option<Idempotency>, Error>
         return Err(Error::new(Kind::Invalid, "invalid_idempotency_key", detail));
     };
     let mut hasher = sha256::Hasher::new();
-    for part in [parts.method.as_str().as_bytes(), parts.uri.path().as_bytes(), body] {
+    let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
+    let document = query.filter(|(name, _)| name == "document_id").map(|(_, key)| key).next();
+    let request = [parts.method.as_str().as_bytes(), parts.uri.path().as_bytes(), body];
+    for part in request.into_iter().chain(document.as_deref().map(str::as_bytes)) {
         hasher.update((part.len() as u64).to_be_bytes());
         hasher.update(part);
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderValue, header};
+use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
@@ -74,11 +74,7 @@ async fn watch(
     let messages = stream::iter([first]).chain(later);
     let mut response =
         Sse::new(messages).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response();
-    let headers = response.headers_mut();
-    headers.insert(INDEX, index.into());
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    // Without this, nginx buffers messages until its buffer is full.
-    headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response.headers_mut().insert(INDEX, index.into());
     Ok(response)
 }
 

@@ -1,5 +1,6 @@
 //! The ways in which a request fails.
 
+use hyper_util::client::proxy::matcher::Matcher;
 use thiserror::Error;
 
 /// A failed request.
@@ -81,6 +82,20 @@ pub(crate) fn wrong_scheme(error: &reqwest::Error) -> Option<String> {
             "the server {problem}, so the URL's scheme is probably wrong; try {scheme}://{address}"
         )
     })
+}
+
+/// Explains why a request got no response, and names the proxy that the environment sets for its URL.
+pub(crate) fn connection_failure(error: &reqwest::Error) -> String {
+    let cause = root_cause(error);
+    let proxy =
+        error.url().and_then(|url| Matcher::from_env().intercept(&url.as_str().parse().ok()?));
+    // The address comes without the proxy's user and password.
+    match proxy.as_ref().and_then(|proxy| proxy.uri().authority()) {
+        Some(proxy) => format!(
+            "{cause}; the environment sends this request through the proxy {proxy}, so allow it there, or add the host to NO_PROXY"
+        ),
+        None => cause,
+    }
 }
 
 /// Returns the root cause. reqwest's own message reports only that a request failed, and its URL.

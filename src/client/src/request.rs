@@ -4,6 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::path::PathBuf;
 
+use peat_gateway_api_types::query::DocumentKeyQuery;
 use reqwest::{Method, Url};
 use serde::Serialize;
 use serde_json::Value;
@@ -60,16 +61,20 @@ impl<T> Request<T> {
     /// Returns a request for a path template, with each `{name}` replaced by the next of `ids`.
     pub(crate) fn from_template(method: Method, template: &str, ids: &[String]) -> Self {
         let mut ids = ids.iter();
-        let segments: Vec<&str> = (template.split('/').skip(1))
-            .map(|segment| {
-                if segment.starts_with('{') {
-                    ids.next().expect("an operation has an argument for each path parameter")
-                } else {
-                    segment
-                }
-            })
-            .collect();
-        Self::new(method, &segments)
+        let mut query = Vec::new();
+        let mut fill = |segment| {
+            if !str::starts_with(segment, '{') {
+                return segment;
+            }
+            let id = ids.next().expect("an operation has an argument for each path parameter");
+            if segment == "{document_id}" && is_changed_by_proxies(id) {
+                query.push(("document_id", id));
+                return DocumentKeyQuery::PLACEHOLDER;
+            }
+            id.as_str()
+        };
+        let segments: Vec<&str> = template.split('/').skip(1).map(&mut fill).collect();
+        Self::new(method, &segments).query(&query)
     }
 
     /// Adds query parameters: a struct from [`crate::types::query`], or a slice of pairs.
@@ -154,6 +159,12 @@ impl Parts {
         }
         Ok(url)
     }
+}
+
+/// Whether a path with this segment may arrive as another path. Other keys stay in the path, where every gateway
+/// accepts them.
+fn is_changed_by_proxies(segment: &str) -> bool {
+    segment.contains(['/', '\\', '%', ';']) || matches!(segment, "." | "..")
 }
 
 impl<T> Clone for Request<T> {

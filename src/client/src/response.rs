@@ -189,8 +189,11 @@ pub(crate) async fn read(base: &Url, mut response: reqwest::Response) -> Result<
     let json = if bytes.is_empty() {
         Value::Null
     } else {
-        serde_json::from_slice(&bytes)
-            .map_err(|error| unexpected(base, format!("status {status}, {error}")))?
+        serde_json::from_slice(&bytes).map_err(|error| {
+            let remedy =
+                "a proxy or another server probably sent it, so check the URL and the proxy's log";
+            unexpected(base, format!("status {status}, and not JSON ({error}); {remedy}"))
+        })?
     };
     Ok(Content { url: base.clone(), json, bytes, next })
 }

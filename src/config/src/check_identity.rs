@@ -10,14 +10,10 @@ use super::raw::RawConfig;
 use super::{Environment, Identity, settings};
 
 pub(super) fn identity(given: &mut RawConfig, identity: &Identity) {
-    // Cookies and redirects use absolute paths, so the gateway can't be served under a path prefix.
-    let is_origin = |url: Url| {
-        matches!(url.scheme(), "http" | "https")
-            && url.as_str() == url.origin().ascii_serialization() + "/"
-    };
-    if identity.public_url.as_ref().is_some_and(|url| !Url::parse(url).is_ok_and(is_origin)) {
+    let is_valid = |text: &String| Url::parse(text).is_ok_and(|url| crate::is_public_url(&url));
+    if !identity.public_url.iter().all(is_valid) {
         given.problem(
-            "identity.public_url: must be an http or https URL without a path, such as https://gateway.example.com".into(),
+            "identity.public_url: must be an http or https URL without a query or the UI's /_/, such as https://gateway.example.com".into(),
         );
     }
     for (key, seconds) in [

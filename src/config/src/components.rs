@@ -72,7 +72,7 @@ components! {
 
     /// Sign-in through identity providers, configured identically on all nodes.
     Identity in "identity" {
-        /// URL at which browsers reach the gateway, such as `https://gateway.example.com`. Providers redirect
+        /// URL at which browsers reach the gateway, such as `https://gateway.example.com`, with any proxy's path. Providers redirect
         /// users back to it. Defaults to the cluster's (`cluster settings --public-url`), or else to each node's own
         /// `gateway.http_advertise`.
         public_url: Option<String> = "", "PEAT_PUBLIC_URL", "public-url";

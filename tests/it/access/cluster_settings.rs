@@ -63,7 +63,7 @@ fn only_a_platform_administrator_changes_them_and_every_node_follows() {
             json!({ "outbound_allow": [] }),
             json!({ "outbound_allow": ["public", "https://user:hunter2@host"] }),
             json!({ "outbound_allow": vec!["public"; 257] }),
-            json!({ "public_url": "https://gateway.example.com/peat" }),
+            json!({ "public_url": "https://gateway.example.com/peat/_/" }),
             json!({ "public_url": "gateway.example.com" }),
         ] {
             let response = call(&url, ADMIN_TOKEN, &patch, &body.to_string()).await;

@@ -63,7 +63,7 @@ async fn sign_in(url: &str, token: &str) -> String {
     let response = call(url, token, "POST /session", "").await;
     let (cookie, attributes) =
         response.header("set-cookie").expect(&response.body).split_once(';').expect("attributes");
-    assert!(cookie.starts_with("__Host-peat="));
+    assert!(cookie.starts_with("__Host-peat-"));
     assert_eq!(attributes, " Path=/; HttpOnly; SameSite=Strict; Secure");
     cookie.to_owned()
 }

@@ -47,7 +47,7 @@ fn the_page_is_served_without_credentials_at_every_path_with_security_headers() 
         let library = fetch(&cluster, "/_/map.js", &[]).await;
         assert_eq!(library.headers()["content-type"] == "text/javascript", is_built);
         for path in ["/", "/_"] {
-            assert_eq!(fetch(&cluster, path, &[("accept", "text/html,*/*;q=0.8")]).await.headers()["location"], "/_/");
+            assert_eq!(fetch(&cluster, path, &[("accept", "text/html,*/*;q=0.8")]).await.headers()["location"], "_/");
         }
         assert_eq!(cluster.any().get("/").await.unwrap().json()["code"], "unknown_path");
         let backups = cli::run(&["cluster", "backups", "--now", "--url", &cluster.nodes[0].url()]);

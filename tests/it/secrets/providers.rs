@@ -39,7 +39,11 @@ impl RecordedCluster {
         let ticket = browser.cookies.iter().find(|(name, _)| name.contains("peat-login"));
         self.canaries.push(Canary::unstored("a sign-in's ticket", ticket.expect("its cookie").1));
         assert_eq!(browser.send(&callback).await.status, 303);
-        self.canaries.push(Canary::unstored("a person's session", &browser.cookies["__Host-peat"]));
+        let session = browser
+            .cookies
+            .iter()
+            .find(|(name, _)| name.starts_with("__Host-peat-") && !name.contains("login"));
+        self.canaries.push(Canary::unstored("a person's session", session.expect("a session").1));
         let refresh_token = provider.control("refresh-token", json!({})).await;
         let refresh_token = refresh_token.as_str().expect("the provider issued one");
         self.canaries.push(Canary::sealed("a refresh token", refresh_token));

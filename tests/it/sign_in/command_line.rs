@@ -88,7 +88,7 @@ fn commands_use_the_session_of_login_until_logout() {
 #[test]
 fn unusable_sign_in_settings_are_rejected_with_a_reason() {
     for (flags, words) in [
-        ("--public-url https://localhost/gateway", "without a path"),
+        ("--public-url https://localhost/_/", "or the UI's /_/"),
         ("--tls-client-certificates", "PEAT_TLS_CERT"),
         ("--oidc-admin-group admins", "PEAT_OIDC_ISSUER_URL"),
         ("--oidc-client-id gateway --oidc-issuer-url localhost", "https://"),

@@ -16,6 +16,7 @@ mod private_ca;
 mod providers;
 #[cfg(feature = "saml-protocol")]
 mod saml;
+mod sub_path;
 mod tokens;
 mod vendors;
 

@@ -94,7 +94,7 @@ impl Browser {
         for _ in 0..STEPS_MAX {
             let response = self.send(&step).await;
             match following(&step, &response, typed) {
-                Some(next) if !next.url.path().starts_with(stop) => step = next,
+                Some(next) if !next.url.path().contains(stop) => step = next,
                 next => return (response, next),
             }
         }

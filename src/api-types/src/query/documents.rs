@@ -133,6 +133,22 @@ pub struct ContentQuery {
     pub sort: Option<String>,
 }
 
+/// Passes a document's key outside the path.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct DocumentKeyQuery {
+    /// The document's key, if the path has `-` in its place. Proxies decode and normalize paths, which changes a key with a
+    /// `/` into another one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub document_id: Option<String>,
+}
+
+impl DocumentKeyQuery {
+    /// What the path has in place of the key.
+    pub const PLACEHOLDER: &str = "-";
+}
+
 /// Options of an erasure.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]

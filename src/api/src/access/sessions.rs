@@ -65,7 +65,7 @@ async fn create_session(
         .sessions
         .exchange_token(&request.call, bearer(&headers).unwrap_or_default())
         .await?;
-    let cookie = cookie::set(&reply.value, &origin);
+    let cookie = cookie::set(&api, &reply.value, &origin);
     let since = Consistency { stale: true, min_index: reply.index, max_staleness: None };
     let caller = api
         .service
@@ -95,7 +95,7 @@ async fn delete_session(
         .sessions
         .sign_out(&request.call, request.body.0.everywhere == Some(true))
         .await?;
-    Ok(ApiResponse::no_content(reply).with_cookie(&cookie::clear(&origin)))
+    Ok(ApiResponse::no_content(reply).with_cookie(&cookie::clear(&api, &origin)))
 }
 
 /// Signs out like `DELETE /session`, and returns the URL at which the browser signs out of the identity provider.
@@ -113,7 +113,7 @@ async fn sign_out(
 ) -> HandlerResult<SignedOutView> {
     let everywhere = request.body.0.everywhere == Some(true);
     let reply = api.service.sign_in.sign_out(&request.call, everywhere).await?;
-    Ok(ApiResponse::of(reply, |view| view).secret().with_cookie(&cookie::clear(&origin)))
+    Ok(ApiResponse::of(reply, |view| view).secret().with_cookie(&cookie::clear(&api, &origin)))
 }
 
 /// Lists the active sessions and their principals.

@@ -19,6 +19,8 @@ pub(crate) use tiles::MapTiles;
 
 /// The root path of the UI.
 const ROOT: &str = "/_/";
+/// The same from `/` or `/_`. A proxy may serve the gateway below a path of its own.
+const RELATIVE_ROOT: &str = "_/";
 
 /// Returns the UI routes. They are not part of the API or of the OpenAPI document.
 pub(super) fn routes(tiles: Option<MapTiles>) -> Router<Api> {
@@ -29,7 +31,7 @@ pub(super) fn routes(tiles: Option<MapTiles>) -> Router<Api> {
         std::future::ready(response)
     };
     Router::new()
-        .route("/_", get(async || Redirect::temporary(ROOT)))
+        .route("/_", get(async || Redirect::temporary(RELATIVE_ROOT)))
         .route(ROOT, get(page))
         .route("/_/{*address}", get(page))
         .route_layer(map_response(announce))
@@ -38,7 +40,7 @@ pub(super) fn routes(tiles: Option<MapTiles>) -> Router<Api> {
 /// Redirects a browser from `/` to the UI, and returns an unknown path error for all other requests.
 pub(super) async fn fallback(method: Method, uri: Uri, headers: HeaderMap) -> Response {
     if method.is_safe() && uri.path() == "/" && accepts(headers.get(header::ACCEPT), "text/html") {
-        return Redirect::temporary(ROOT).into_response();
+        return Redirect::temporary(RELATIVE_ROOT).into_response();
     }
     problem::unknown_path().await.into_response()
 }

@@ -92,8 +92,8 @@ async fn begin_sign_in(
                 let opened =
                     api.service.sign_in.with_certificate(&request.call, &provider, &chain).await?;
                 return Ok(redirect(
-                    destination.location(),
-                    [cookie::set(&opened.value.secret, &origin)],
+                    api.service.providers.location(&destination),
+                    [cookie::set(&api, &opened.value.secret, &origin)],
                 ));
             }
         };
@@ -159,7 +159,10 @@ async fn finish(
     match api.service.sign_in.finish(&call, provider, ticket, provider_response).await {
         Ok((opened, destination)) => {
             let spent = ticket_cookie(origin, provider_response.state(), "", 0);
-            redirect(destination.location(), [cookie::set(&opened.value.secret, origin), spent])
+            redirect(
+                api.service.providers.location(&destination),
+                [cookie::set(api, &opened.value.secret, origin), spent],
+            )
         }
         Err(error) => failed(&parts.headers, error),
     }
@@ -167,7 +170,7 @@ async fn finish(
 
 /// Each sign-in has its own cookie, so that sign-ins can be in progress in several tabs.
 fn ticket_name(origin: &Origin, state: &str) -> String {
-    format!("{}-login-{state}", cookie::name(origin))
+    format!("{}-login-{state}", cookie::prefix(origin))
 }
 
 fn ticket_cookie(origin: &Origin, state: &str, ticket: &str, life_s: u64) -> String {
@@ -182,7 +185,7 @@ fn redirect<const N: usize>(location: String, cookies: [String; N]) -> Response 
     (StatusCode::SEE_OTHER, [(LOCATION, location)], private, cookies, ()).into_response()
 }
 
-/// Returns an HTML error page to a browser, and the usual problem document to other clients.
+/// Returns an HTML error page to a browser at `/session/{route}/{provider}`, and the usual problem document to other clients.
 pub(super) fn failed(headers: &HeaderMap, error: Error) -> Response {
     let why = escape_html(&error.detail);
     let failure = Failure(error).into_response();
@@ -192,7 +195,7 @@ pub(super) fn failed(headers: &HeaderMap, error: Error) -> Response {
     let page = format!(
         "<!doctype html><html lang=\"en\"><meta name=\"viewport\" content=\"width=device-width\">\
          <title>Not signed in</title><main><h1>You are not signed in</h1><p>Reason: {why}</p>\
-         <p><a href=\"/_/login\" rel=\"noreferrer\">Back to the sign-in page</a></p></main></html>"
+         <p><a href=\"../../_/login\" rel=\"noreferrer\">Back to the sign-in page</a></p></main></html>"
     );
     (failure.into_parts().0, Html(page)).into_response()
 }

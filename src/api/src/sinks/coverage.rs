@@ -1,7 +1,7 @@
 //! What a sink's destination lacks: explanations, backfills, repairs, and the consequences of an update.
 
 use axum::extract::State;
-use peat_gateway_api_types::query::DeliveryQuery;
+use peat_gateway_api_types::query::{DeliveryQuery, DocumentKeyQuery};
 use peat_gateway_api_types::schemas::SinkPatch;
 use peat_gateway_api_types::{
     BackfillBody, DeliveryExplanation, RecentEvents, RepairDecision, SinkCoverage, SinkSpec,
@@ -11,7 +11,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::Api;
-use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
+use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest, document_key};
 use crate::response::{ApiResponse, HandlerResult};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -46,15 +46,17 @@ async fn get_sink_coverage(
     get,
     path = "/orgs/{org_id}/sinks/{sink_id}/deliveries/{document_id}",
     tag = "sinks",
-    params(DeliveryQuery),
+    params(DocumentKeyQuery, DeliveryQuery),
     responses((status = 200, body = [DeliveryExplanation]))
 )]
 async fn explain_delivery(
     State(api): State<Api>,
     Ids((org, sink, key)): Ids<(String, String, String)>,
-    request: ReadRequest<DeliveryQuery>,
+    request: ReadRequest<(DeliveryQuery, DocumentKeyQuery)>,
 ) -> HandlerResult<Vec<DeliveryExplanation>> {
-    let document = (request.parameters.app_id.as_deref(), key.as_str());
+    let (query, key_query) = request.parameters;
+    let key = document_key(key, key_query)?;
+    let document = (query.app_id.as_deref(), key.as_str());
     let reply = api.service.sinks.explain(&request.call, (&org, &sink), document).await?;
     Ok(ApiResponse::of(reply, |view| view))
 }

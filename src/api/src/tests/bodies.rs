@@ -90,7 +90,7 @@ async fn if_match_determines_which_revision_is_updated() {
         patch(malformed.to_owned()).await.problem(400, "invalid_if_match");
     }
     patch("\"999\"".to_owned()).await.problem(412, "precondition_failed");
-    patch(format!("W/{tag}")).await.problem(412, "precondition_failed");
+    patch("W/\"0\"".to_owned()).await.problem(412, "precondition_failed");
     let changed = patch(tag.clone()).await;
     assert_eq!(changed.status, StatusCode::OK);
     assert_ne!(changed.header("etag"), tag);

@@ -118,6 +118,13 @@ impl Providers {
         metadata_refresh::run(&self).await;
     }
 
+    /// Returns where to redirect a browser that has signed in. A page is below the public URL's path.
+    pub fn location(&self, destination: &Destination) -> String {
+        let Destination::Page(page) = destination else { return destination.location() };
+        let public = reqwest::Url::parse(&self.settings.public_url.get());
+        format!("{}{page}", public.as_ref().map_or("", |url| url.path().trim_end_matches('/')))
+    }
+
     /// Returns the public URL of one of a provider's routes: `login`, `callback`, `logout` or `metadata`.
     pub fn url(&self, route: &str, provider: &ScopedId) -> String {
         format!("{}/session/{route}/{provider}", self.settings.public_url.get())

@@ -9,7 +9,7 @@ use std::time::Duration;
 use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_api_types::RequiredApproval;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::header::{CONTENT_TYPE, IF_MATCH, RETRY_AFTER};
+use reqwest::header::{CONTENT_TYPE, IF_MATCH, LOCATION, RETRY_AFTER};
 use reqwest::{StatusCode, Url};
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
@@ -17,7 +17,7 @@ use serde_json::Value;
 use zeroize::Zeroizing;
 
 pub use self::builder::Builder;
-use crate::error::{root_cause, wrong_scheme};
+use crate::error::{connection_failure, root_cause, wrong_scheme};
 use crate::request::Parts;
 use crate::response::{Content, read, unexpected};
 use crate::{Error, Request, Response, Stream};
@@ -144,7 +144,7 @@ impl Client {
                 }
                 Ok(Ok(response)) => return Err(self.read_error(base, response).await),
                 Ok(Err(error)) => {
-                    reason = wrong_scheme(&error).or_else(|| Some(root_cause(&error)))
+                    reason = wrong_scheme(&error).or_else(|| Some(connection_failure(&error)))
                 }
                 Err(_) => reason = Some("the request timed out".to_owned()),
             }
@@ -212,7 +212,7 @@ impl Client {
                 Err(error) if let Some(why) = wrong_scheme(&error) => reason = Some(why),
                 // Otherwise, a write is known to have had no effect only if the connection was never established.
                 Err(error) if error.is_connect() || !parts.is_write() => {
-                    reason = Some(root_cause(&error));
+                    reason = Some(connection_failure(&error));
                 }
                 Err(error) => {
                     let url = base.to_string();
@@ -265,6 +265,12 @@ impl Client {
     /// Reads the problem document of a failed request.
     async fn read_error(&self, base: &Url, response: reqwest::Response) -> Error {
         let status = response.status();
+        if let Some(target) = response.headers().get(LOCATION).filter(|_| status.is_redirection()) {
+            // A sign-in page's query may have a secret.
+            let target = target.to_str().unwrap_or_default().split('?').next().unwrap_or_default();
+            let why = "redirects aren't followed, because they would reveal the token, so use the gateway's own URL";
+            return unexpected(base, format!("{status} to {target}; {why}"));
+        }
         let json = match read(base, response).await {
             Ok(content) => content.json,
             // A proxy's error page isn't JSON, but its status still shows whether a write may have been applied.
@@ -282,7 +288,7 @@ impl Client {
             code: text("code").unwrap_or_else(|| status.as_str().to_owned()),
             detail: text("detail")
                 .or_else(|| text("title"))
-                .unwrap_or_else(|| format!("the gateway returned {status}")),
+                .unwrap_or_else(|| format!("a proxy or load balancer returned {status}; check its log, and that it reaches the nodes")),
         }
     }
 }

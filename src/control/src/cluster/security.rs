@@ -138,19 +138,19 @@ fn validate(patch: &Map<String, Value>) -> Result<(), Error> {
         let detail = "banner_color must have the form #rrggbb, such as #007a33";
         return Err(invalid("banner_color", detail.to_owned()));
     }
-    if text(PUBLIC_URL).is_some_and(|url| !is_origin(url)) {
-        let detail = "public_url must be an http or https URL in lowercase, without a path or a default port, such as \
+    if text(PUBLIC_URL).is_some_and(|url| !is_public_url(url)) {
+        let detail = "public_url must be an http or https URL in lowercase, without a query, a default port or /_/, such as \
                       https://gateway.example.com";
         return Err(invalid(PUBLIC_URL, detail.to_owned()));
     }
     patch.get(OUTBOUND_ALLOW).and_then(Value::as_array).map_or(Ok(()), |list| check_outbound(list))
 }
 
-/// Cookies and redirects use absolute paths, and providers compare the URL as it is written.
-fn is_origin(text: &str) -> bool {
+/// Providers compare the URL as it is written.
+fn is_public_url(text: &str) -> bool {
     let is_as_written = |url: Url| {
-        matches!(url.scheme(), "http" | "https")
-            && url.origin().ascii_serialization() == text.strip_suffix('/').unwrap_or(text)
+        peat_gateway_config::is_public_url(&url)
+            && url.as_str().trim_end_matches('/') == text.trim_end_matches('/')
     };
     text.len() <= ADDRESS_BYTES_MAX && Url::parse(text).is_ok_and(is_as_written)
 }
