@@ -83,6 +83,10 @@ impl Destination for Guarded {
         })
     }
 
+    fn is_throttled(&self) -> bool {
+        self.destination.is_throttled()
+    }
+
     fn checkpoint(&self) -> Option<String> {
         self.destination.checkpoint()
     }

@@ -97,7 +97,7 @@ impl<M: Message> Outbox<M> {
                 self.back_off(Some(failure));
                 let is_rejected = failure.class == FailureClass::Rejected;
                 let is_own = is_rejected
-                    || (failure.class == FailureClass::Transient && !failure.is_rate_limit());
+                    || (failure.class == FailureClass::Transient && !failure.is_rate_limit);
                 match part {
                     Some((number, part)) if is_own => {
                         let failures = self.evidence.record_failure(number, start, 0, false);

@@ -1,4 +1,4 @@
-//! Paces a sink's attempts after its destination has responded with 429.
+//! Paces a sink's attempts after its destination has responded with 429, or its equivalent.
 //!
 //! The rate starts just below the one at which attempts succeeded. It falls with each further 429 that follows a
 //! success, and rises with each success, faster the longer the last 429 lies back.
@@ -61,6 +61,11 @@ impl Throttle {
     /// Returns when the next attempt may start; `None` if attempts aren't paced.
     pub(crate) fn next_at(&self) -> Option<Instant> {
         self.pacing.as_ref().map(|pacing| pacing.next_at)
+    }
+
+    /// Whether the destination has recently responded with 429.
+    pub(crate) fn is_pacing(&self, now: Instant) -> bool {
+        self.pacing.as_ref().is_some_and(|pacing| now - pacing.rejected_at < EXPIRY)
     }
 
     /// Records that an attempt starts.

@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+/// The summary of an error that mentions no known phrase.
+pub const UNRECOGNIZED: &str = "an unrecognized error";
 /// Replaces a secret in diagnostics.
 const REDACTED: &str = "[redacted]";
 /// What usually follows a URL in a message. A backslash escapes the closing quote in JSON.
@@ -29,7 +31,7 @@ pub fn summarize(error: &str, known: &[&'static str]) -> String {
     let error = error.to_lowercase();
     let phrases = known.iter().chain(TRANSPORT_ERRORS).copied();
     let found: Vec<&str> = phrases.filter(|phrase| mentions(&error, phrase)).collect();
-    if found.is_empty() { "an unrecognized error".to_owned() } else { found.join(", ") }
+    if found.is_empty() { UNRECOGNIZED.to_owned() } else { found.join(", ") }
 }
 
 /// Whether a lowercase text has `phrase` as whole words.

@@ -33,6 +33,7 @@ const DELETE_TOPICS: Api = Api { key: 20, version: 2 };
 const LIST_OFFSETS: Api = Api { key: 2, version: 2 };
 const DELETE_RECORDS: Api = Api { key: 21, version: 1 };
 const CREATE_ACLS: Api = Api { key: 30, version: 1 };
+const ALTER_CLIENT_QUOTAS: Api = Api { key: 49, version: 0 };
 
 /// An operation that an ACL allows.
 #[derive(Clone, Copy)]
@@ -101,6 +102,16 @@ pub(super) async fn delete_records(kafka: &Server, topic: &str) {
     let end = (-1_i64).to_be_bytes();
     let body = [&ONE[..], &string(topic), &ONE, &NONE, &end, &REQUEST_TIMEOUT_MS];
     request(kafka, DELETE_RECORDS, &body.concat(), 26 + topic.len()).await;
+}
+
+/// Sets the default produce quota of every client.
+pub(super) async fn limit_producers(kafka: &Server, bytes_per_second: u32) {
+    let default_client = [&string("client-id")[..], &(-1_i16).to_be_bytes()].concat();
+    let quota =
+        [&string("producer_byte_rate")[..], &f64::from(bytes_per_second).to_be_bytes(), &[0]]
+            .concat();
+    let body = [&ONE[..], &ONE, &default_client, &ONE, &quota, &[0]];
+    request(kafka, ALTER_CLIENT_QUOTAS, &body.concat(), 8).await;
 }
 
 /// Allows the user `peat` an operation on a topic.

@@ -162,6 +162,8 @@ pub struct Failure {
     /// Whether a destination that seems [down](FailureClass::Down) may accept other events, because it failed only
     /// after it was sent these.
     pub(crate) is_ambiguous: bool,
+    /// Whether the destination reported that it receives too many requests.
+    pub(crate) is_rate_limit: bool,
 }
 
 /// Text from a destination. Not even `Debug` shows it.
@@ -204,6 +206,7 @@ impl Failure {
             retry_after: None,
             loss: None,
             is_ambiguous: false,
+            is_rate_limit: false,
         }
     }
 
@@ -246,11 +249,6 @@ impl Failure {
     /// Sets whether the failure may be caused by the events.
     pub(crate) fn ambiguous(self, is_ambiguous: bool) -> Self {
         Self { is_ambiguous, ..self }
-    }
-
-    /// Whether the destination reported that it receives too many requests.
-    pub(crate) fn is_rate_limit(&self) -> bool {
-        self.status == Some(429)
     }
 }
 
@@ -296,6 +294,12 @@ pub trait Destination: Send + Sync {
     /// Returns the minimum interval between batches of new events, unless a batch is full or its events are older.
     fn linger(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// Whether the destination is delaying its responses to enforce a quota. One that rejects requests instead reports
+    /// that in its failures.
+    fn is_throttled(&self) -> bool {
+        false
     }
 
     /// Describes what the destination has acknowledged so far, in at most

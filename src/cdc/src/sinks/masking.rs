@@ -47,6 +47,10 @@ impl Destination for Masked {
         self.destination.linger()
     }
 
+    fn is_throttled(&self) -> bool {
+        self.destination.is_throttled()
+    }
+
     fn checkpoint(&self) -> Option<String> {
         self.destination.checkpoint()
     }

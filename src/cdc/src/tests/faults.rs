@@ -101,7 +101,12 @@ impl Destination for Limited {
         let status = Some(429);
         let retry_after = Some(self.delay);
         Box::pin(async move {
-            Err(Failure { status, retry_after, ..Failure::new(FailureClass::Transient, "429") })
+            Err(Failure {
+                status,
+                retry_after,
+                is_rate_limit: true,
+                ..Failure::new(FailureClass::Transient, "429")
+            })
         })
     }
 }

@@ -93,6 +93,7 @@ async fn retry_after_is_obeyed() {
         let retry_after = Some(Duration::from_secs(90));
         let limited = Failure {
             status: Some(429),
+            is_rate_limit: true,
             retry_after,
             ..Failure::new(FailureClass::Transient, "429")
         };

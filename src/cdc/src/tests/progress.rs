@@ -104,6 +104,7 @@ impl Destination for Picky {
             if self.is_throttled() {
                 return Err(Failure {
                     status: Some(429),
+                    is_rate_limit: true,
                     ..Failure::new(FailureClass::Transient, "429")
                 });
             }

@@ -22,6 +22,9 @@ const IMMEDIATE_REPAIRS_MAX: usize = 3;
 /// Maximum delay before a repeated repair. The delay doubles from one second, so that a destination that keeps losing
 /// data isn't sent the whole journal in a loop.
 const REPAIR_DELAY_MAX: Duration = Duration::from_secs(64);
+/// The warning of a sink that is slow because its destination wants it to be.
+const THROTTLED: &str = "the destination throttles this sink, so events arrive late; if the lag keeps growing, raise the \
+                         destination's quota or rate limit";
 
 /// The state of one sink's checks.
 #[derive(Default)]
@@ -34,6 +37,7 @@ pub(super) struct Checks {
     failures: u32,
     /// The warnings of the latest check that succeeded.
     warnings: Option<Vec<String>>,
+    is_throttled: bool,
     /// A loss that a check or a delivery has found, with its reason. It stops the worker.
     pub(super) loss: Option<(String, Loss)>,
 }
@@ -85,8 +89,20 @@ impl<J: Journal> Worker<J> {
 
     /// Reports the destination's warnings.
     pub(super) fn report_warnings(&self) {
-        let Some(warnings) = self.checks.warnings.clone() else { return };
+        let Some(mut warnings) = self.checks.warnings.clone() else { return };
+        warnings.extend(self.checks.is_throttled.then(|| THROTTLED.to_owned()));
         self.attempt_log.set_warnings(warnings);
+    }
+
+    /// Reports when throttling starts or ends. No check runs until the first delivery has succeeded, which may take long.
+    pub(super) fn report_throttling(&mut self) {
+        let is_throttled =
+            self.throttle.is_pacing(Instant::now()) || self.destination.is_throttled();
+        if is_throttled != self.checks.is_throttled {
+            self.checks.is_throttled = is_throttled;
+            self.checks.warnings.get_or_insert_default();
+            self.report_warnings();
+        }
     }
 
     /// Remembers the loss that a failure reports, if any.

@@ -33,7 +33,7 @@ impl<J: Journal> Worker<J> {
         let now = Instant::now();
         // A failure that follows one event around says nothing about the destination.
         let is_local = self.evidence.strikes(lane) > 1;
-        if failure.is_rate_limit() && !is_local {
+        if failure.is_rate_limit && !is_local {
             self.throttle.record_rejection(now);
         }
         let delay = match (failure.class, failure.is_ambiguous) {
@@ -250,11 +250,11 @@ impl<J: Journal> Worker<J> {
         // A dead letter is retried on its own schedule anyway.
         let returns = delivery.is_retried_dead_letter()
             && (failure.class == FailureClass::Rejected
-                || (!failure.is_rate_limit()
+                || (!failure.is_rate_limit
                     && self.dead_letters.queue.is_automatic(delivery.sequence)));
         let is_bad = is_suspect && self.evidence.is_bad(lane);
         returns
-            || match self.sink.attempts_max.filter(|_| !failure.is_rate_limit()) {
+            || match self.sink.attempts_max.filter(|_| !failure.is_rate_limit) {
                 Some(attempts_max) => {
                     failures >= attempts_max || (is_bad && failure.class == FailureClass::Rejected)
                 }

@@ -13,6 +13,7 @@ impl<J: Journal> Worker<J> {
         if self.source.renderer.decoder.is_on() {
             self.report_warnings();
         }
+        self.report_throttling();
         if self.evidence.presume_bad(self.policy.overlap_wait) {
             self.release_held();
         }

@@ -14,6 +14,8 @@ use serde_json::{Value, json};
 use crate::ingress::Ingress;
 use crate::ingress::error::Error;
 
+/// The description of the stream that a gateway creates.
+const DESCRIPTION: &str = "Control-plane commands for peat-gateway";
 /// A stream needs at least one subject. This one can't belong to an organization, because its ID is reserved.
 const PLACEHOLDER: &str = "peat._org.ctl.>";
 /// Maximum number of unconsumed commands per subject. The stream rejects further ones.
@@ -46,7 +48,7 @@ pub(super) async fn open(
         Err(error) if error.error_code() == ErrorCode::STREAM_NOT_FOUND => {
             let config = Config {
                 name: name.clone(),
-                description: Some("Control-plane commands for peat-gateway".to_owned()),
+                description: Some(DESCRIPTION.to_owned()),
                 subjects: vec![PLACEHOLDER.to_owned()],
                 // Acknowledged commands are deleted, along with any token in them.
                 retention: RetentionPolicy::WorkQueue,
@@ -60,11 +62,32 @@ pub(super) async fn open(
                 ..Config::default()
             };
             tracing::info!(stream = name, "creating the ingress stream");
-            call(jetstream, "CREATE", name, &json!(config)).await?
+            match call(jetstream, "CREATE", name, &json!(config)).await? {
+                // The API doesn't reveal the server's limit for the window, but the default stays within it.
+                Err(error) if error.error_code() == ErrorCode::STREAM_INVALID_CONFIG => {
+                    let config = Config { duplicate_window: Duration::ZERO, ..config };
+                    call(jetstream, "CREATE", name, &json!(config)).await?
+                }
+                response => response,
+            }
         }
         response => response,
     };
     response.map_err(Error::nats(&format!("set up the stream {name}")))
+}
+
+/// Describes the problem if a limit has shortened the deduplication window of the stream that a gateway created.
+pub(super) fn deduplication_problem(config: &Value) -> Option<String> {
+    let window = Duration::from_nanos(config["duplicate_window"].as_u64()?);
+    let name = config["name"].as_str()?;
+    (config["description"] == DESCRIPTION && window < DUPLICATE_WINDOW).then(|| {
+        format!(
+            "the stream {name} drops duplicates for only {} s, so a command that is sent again later runs twice; raise \
+             any duplicate_window limit of the server, and run: nats stream edit {name} --dupe-window {}s",
+            window.as_secs(),
+            DUPLICATE_WINDOW.as_secs(),
+        )
+    })
 }
 
 /// Returns the subjects in a stream's configuration.

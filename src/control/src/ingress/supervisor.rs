@@ -121,13 +121,14 @@ async fn supervise(
             }
         }
         let wanted: BTreeSet<String> = tenants.values().flatten().cloned().collect();
+        let short_window = stream::deduplication_problem(&config);
         let captured = stream::update(jetstream, config, &wanted).await?;
         subjects.send_replace(Subjects { captured, index: now.applied });
 
         let denied = connection.permission_errors();
         let denied =
             (!denied.is_empty()).then(|| format!("the NATS user lacks permissions{denied}"));
-        set_health(leader, None, denied).await?;
+        set_health(leader, None, denied.or(short_window)).await?;
         for (key, (worker, _)) in &workers {
             let missing =
                 tenants.get(key).into_iter().flatten().find(|one| !worker.is_captured(one));

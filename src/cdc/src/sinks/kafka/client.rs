@@ -15,6 +15,7 @@ use super::compaction::Compaction;
 use super::inspector::{self, Inspector};
 use super::monitor::Monitor;
 use super::producer::{ProduceError, Producer};
+use super::quota::Quota;
 use super::reader::StaleRecords;
 use super::record::{Format, Record};
 use super::settings::Connection;
@@ -44,6 +45,7 @@ struct Brokers {
     /// What the latest read found of documents under earlier keys, or in partitions that their keys no longer map to.
     stale: Mutex<StaleRecords>,
     writer: Mutex<(Availability, Producer)>,
+    quota: Quota,
     monitor: Monitor,
     compaction: Mutex<Compaction>,
     outbound: Option<(PeriodicCheck, Inspector)>,
@@ -62,6 +64,7 @@ impl Open for KafkaTarget {
         Ok(Arc::new(Brokers {
             org: context.org.clone(),
             format,
+            quota: producer.quota(),
             writer: Mutex::new((Availability::default(), producer)),
             monitor: Monitor::new(&connection, &template, context, sink_id),
             compaction: Mutex::new(Compaction::new(&connection)),
@@ -81,6 +84,10 @@ impl Destination for Brokers {
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
         Box::pin(self.write(batch))
+    }
+
+    fn is_throttled(&self) -> bool {
+        self.quota.is_exceeded()
     }
 
     fn checkpoint(&self) -> Option<String> {

@@ -8,6 +8,7 @@ use rdkafka::consumer::ConsumerContext;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use tokio::sync::watch;
 
+use super::quota::Quota;
 use super::settings::Connection;
 use super::tokens::Tokens;
 use super::topic::Topic;
@@ -47,7 +48,7 @@ pub(super) fn rejection(topic: &Topic, code: Code) -> Failure {
             FailureClass::Rejected,
             "; raise the topic's max.message.bytes, and any request_bytes_max of the sink",
         ),
-        Code::InvalidRecord => (FailureClass::Rejected, ""),
+        Code::InvalidRecord => (FailureClass::Rejected, "; check the topic's validation rules"),
         code if is_missing(code) => (topic_class, "; create the topic"),
         Code::TopicAuthorizationFailed => {
             (topic_class, "; allow the user to write to the topic, and create it if it's missing")
@@ -65,9 +66,17 @@ pub(super) fn rejection(topic: &Topic, code: Code) -> Failure {
         Code::InvalidTimestamp => {
             (FailureClass::Down, "; synchronize the clocks of the gateway and the brokers")
         }
-        _ => (FailureClass::Down, ""),
+        _ => (FailureClass::Down, "; see the broker's log"),
     };
-    Failure::new(class, format!("could not produce to {topic}: {code}{remedy}"))
+    Failure::new(class, format!("could not produce to {topic}: {}{remedy}", describe(code)))
+}
+
+/// Names an error, with its number in Kafka's protocol. The library's own errors have negative numbers.
+pub(super) fn describe(code: Code) -> String {
+    match code as i32 {
+        number @ 0.. => format!("{code}, error code {number}"),
+        _ => code.to_string(),
+    }
 }
 
 /// Whether the error means that a topic doesn't exist.
@@ -92,6 +101,7 @@ pub(super) struct Listener {
     /// The configured brokers, separated by commas.
     bootstrap: Arc<str>,
     tokens: Option<Arc<Tokens>>,
+    pub(super) quota: Quota,
 }
 
 #[derive(Default)]
@@ -108,7 +118,12 @@ impl Listener {
     /// Builds the listener for a client with these settings.
     pub(super) fn new(settings: &Connection) -> Self {
         let bootstrap = settings.config.get("bootstrap.servers").unwrap_or_default().into();
-        Self { latest: watch::Sender::default(), bootstrap, tokens: settings.tokens.clone() }
+        Self {
+            latest: watch::Sender::default(),
+            bootstrap,
+            tokens: settings.tokens.clone(),
+            quota: settings.quota.clone(),
+        }
     }
 
     /// Starts an attempt, and returns a future that completes when waiting any longer is pointless.
@@ -137,9 +152,9 @@ impl Listener {
         let latest = self.latest.borrow();
         if !latest.response.is_empty() && !latest.has_no_broker {
             let remedy = if latest.response.contains(IN_SYNC_REPLICAS) {
-                " (NOT_ENOUGH_REPLICAS); start the missing brokers, or lower the topic's min.insync.replicas"
+                " (NOT_ENOUGH_REPLICAS, error code 19 or 20); start the missing brokers, or lower the topic's min.insync.replicas"
             } else {
-                ""
+                "; see the broker's log"
             };
             return Failure::down(format!("could not produce to {}{remedy}", latest.response));
         }
@@ -162,7 +177,7 @@ impl Listener {
             Code::BrokerTransportFailure | Code::OperationTimedOut | Code::AllBrokersDown => {
                 self.failure(action)
             }
-            code => Failure::down(format!("could not {action}: {code}")),
+            code => Failure::down(format!("could not {action}: {}", describe(code))),
         }
     }
 
@@ -207,6 +222,10 @@ impl ClientContext for Listener {
                 self.latest.send_modify(|latest| reason.clone_into(&mut latest.connection));
             }
         }
+    }
+
+    fn stats_raw(&self, statistics: &[u8]) {
+        self.quota.record(statistics);
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
@@ -261,7 +280,7 @@ mod tests {
         let topic = Template("changes".to_owned()).topic("field");
         let failure = rejection(&topic, Code::UnsupportedCompressionType);
         assert_eq!(failure.class, FailureClass::Down);
-        assert!(failure.reason.contains("the sink's compression"), "{failure}");
+        assert!(failure.reason.contains("error code 76; set the sink's compression"), "{failure}");
     }
 
     #[test]

@@ -26,6 +26,9 @@ pub(super) struct Handle<C: Bearer> {
 impl<C: FromClientConfigAndContext<Listener> + Bearer> Handle<C> {
     /// Starts a client.
     pub(super) fn start(settings: &Connection) -> Result<Self, Failure> {
+        // If librdkafka initialized OpenSSL, that would free its state when the process exits, and crash the library's
+        // threads. This call turns that off. Waiting for the threads instead would let a dead broker delay the exit.
+        openssl_sys::init();
         let listener = Listener::new(settings);
         let client = settings.config.create_with_context(listener.clone());
         let client = client.map_err(|error| match error {

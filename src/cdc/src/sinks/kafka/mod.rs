@@ -40,6 +40,8 @@ mod options;
 #[cfg(feature = "kafka")]
 mod producer;
 #[cfg(feature = "kafka")]
+mod quota;
+#[cfg(feature = "kafka")]
 mod reader;
 #[cfg(feature = "kafka")]
 mod record;

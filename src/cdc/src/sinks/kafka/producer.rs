@@ -8,10 +8,10 @@ use rdkafka::producer::{DeliveryFuture, FutureProducer, FutureRecord};
 
 use super::errors::{self, Listener};
 use super::handle::Handle;
+use super::quota::Quota;
 use super::record::{Record, SEQUENCE_HEADER, SINK_HEADER};
 use super::settings::Connection;
 use crate::sinks::Failure;
-use crate::sinks::destination::RESPONSE_TIMEOUT;
 
 /// Initial limit for a record batch before compression, in bytes. It is half of the brokers' default limit.
 const BATCH_BYTES_MAX: usize = 512 << 10;
@@ -83,13 +83,18 @@ impl Producer {
             KafkaCompression::Snappy => "snappy",
             KafkaCompression::Lz4 => "lz4",
         };
-        let mut settings = connection.with(SETTINGS);
+        let mut settings = connection.with_own_quota().with(SETTINGS);
         settings.config.set("compression.type", codec);
         settings.config.extend(options.properties.clone());
         if let Some(bytes) = options.request_bytes_max {
             settings.config.set("message.max.bytes", bytes.to_string());
         }
         Self { settings, sink: sink.map(str::to_owned), batch_bytes: BATCH_BYTES_MAX, client: None }
+    }
+
+    /// Returns the quota of this producer and of those that replace it.
+    pub(super) fn quota(&self) -> Quota {
+        self.settings.quota.clone()
     }
 
     /// Produces records in order, and returns where each one was stored.
@@ -136,9 +141,9 @@ impl Producer {
         let mut rejected = Vec::new();
         for (index, report) in reports.into_iter().enumerate() {
             // The timeout applies to each record, because a backlog of small record batches takes many round trips.
-            match tokio::time::timeout(RESPONSE_TIMEOUT, report).await {
-                Ok(Ok(Ok(acknowledgment))) => stored.push(acknowledgment),
-                Ok(Ok(Err((error, _)))) => match errors::code(&error) {
+            match self.settings.quota.timeout(report).await {
+                Some(Ok(Ok(acknowledgment))) => stored.push(acknowledgment),
+                Some(Ok(Err((error, _)))) => match errors::code(&error) {
                     // One rejection is fatal to the producer and fails all queued records. Only the rejected
                     // records report the cause.
                     Code::PurgeQueue | Code::PurgeInflight => {}
@@ -151,7 +156,7 @@ impl Producer {
                         });
                     }
                 },
-                Ok(Err(_)) | Err(_) => break,
+                Some(Err(_)) | None => break,
             }
         }
         if rejected.len() > 1 {

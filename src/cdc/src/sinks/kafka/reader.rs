@@ -62,7 +62,7 @@ pub(super) async fn read_back(
     is_table: bool,
     found: mpsc::Sender<Stored>,
 ) -> Result<StaleRecords, Failure> {
-    let client = Handle::start(&connection.with(SETTINGS))?;
+    let client = Handle::start(&connection.with_own_quota().with(SETTINGS))?;
     let formations = formations.to_vec();
     let reader = Reader { client, org: org.clone(), formations, found: found.clone() };
     let template = template.clone();
@@ -172,7 +172,7 @@ impl Reader {
                 },
                 Some(Ok(_)) | None => {}
             }
-            if progressed_at.elapsed() > RESPONSE_TIMEOUT {
+            if Instant::now() > self.client.listener.quota.deadline(progressed_at) {
                 let error = last_error.unwrap_or(KafkaError::Global(Code::OperationTimedOut));
                 return Err(self.failure(topic, &error));
             }

@@ -8,6 +8,7 @@ use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
 
 use super::config::{SaslMechanism, brokers};
+use super::quota::{self, Quota};
 use super::tokens::Tokens;
 use crate::sinks::tls::{Tls, chain_pem};
 use crate::sinks::{Failure, Invalid, OpenContext};
@@ -26,6 +27,8 @@ const SETTINGS: &[(&str, &str)] = &[
 pub(super) struct Connection {
     pub(super) config: ClientConfig,
     pub(super) tokens: Option<Arc<Tokens>>,
+    /// Stays empty unless it is [tracked](Connection::with_own_quota).
+    pub(super) quota: Quota,
 }
 
 impl Connection {
@@ -35,6 +38,11 @@ impl Connection {
             Some(tokens) => tokens.renew().await,
             None => Ok(()),
         }
+    }
+
+    /// Returns a copy whose clients track their quota. Producing and fetching have one each.
+    pub(super) fn with_own_quota(&self) -> Self {
+        Self { quota: Quota::default(), ..self.with(quota::SETTINGS) }
     }
 
     /// Returns a copy with additional properties.
@@ -54,8 +62,9 @@ pub(super) fn connection(
 ) -> Result<Connection, Invalid> {
     let KafkaTarget { sink, options: kafka, .. } = target;
     let tokens = Tokens::new(target, context)?;
+    let tokens = tokens.map(Arc::new);
     let mut connection =
-        Connection { config: ClientConfig::new(), tokens: tokens.map(Arc::new) }.with(SETTINGS);
+        Connection { config: ClientConfig::new(), tokens, quota: Quota::default() }.with(SETTINGS);
     let settings = &mut connection.config;
     // Some causes of a failure appear only in the library's log lines, whose level follows PEAT_LOG by default.
     settings.set_log_level(RDKafkaLogLevel::Debug);

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_nats::HeaderMap;
 use async_nats::header::NATS_MESSAGE_ID;
@@ -10,12 +11,15 @@ use async_nats::jetstream::{self, ErrorCode};
 use futures_util::future::BoxFuture;
 use peat_gateway_api_types::NatsTarget;
 use peat_gateway_state::ids::AppId;
-use tokio::sync::{OnceCell, mpsc};
+use tokio::sync::{Mutex, mpsc};
+use tokio::time::Instant;
 
 use super::checkpoint::Tracker;
-use super::connection::{self, Connection};
+use super::connection::Connection;
+use super::dial::Dialer;
 use super::domains::Domains;
-use super::target::{LANES, Target};
+use super::pipeline::Pipeline;
+use super::target::{ACK_TIMEOUT, LANES, Target};
 use super::{inspection, subject};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::outbound::PeriodicCheck;
@@ -24,6 +28,10 @@ use crate::sinks::{
     Receipt, Stored, cloudevents, event_log,
 };
 
+/// How long a client reconnects by itself before it is replaced. It keeps the order of the TLS handshake that it
+/// started with, and the server may have changed that.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// A JetStream stream.
 struct NatsDestination {
     target: Target,
@@ -31,9 +39,18 @@ struct NatsDestination {
     cloudevents: bool,
     tracker: Tracker,
     domains: Domains,
+    pipeline: Pipeline,
     outbound: Option<PeriodicCheck>,
-    /// Established by the first attempt that reaches the server. Reconnects automatically after that.
-    connection: OnceCell<Connection>,
+    /// Established by the first attempt that reaches the server.
+    connection: Mutex<Option<Established>>,
+    /// The warnings of the latest complete check of the streams.
+    stream_warnings: Mutex<Vec<String>>,
+}
+
+struct Established {
+    connection: Arc<Connection>,
+    /// When the client was last seen connected, or its replacement last failed.
+    checked_at: Instant,
 }
 
 impl Open for NatsTarget {
@@ -52,29 +69,45 @@ impl Open for NatsTarget {
         };
         // The sink may have been saved before the ingress was enabled.
         super::config::check_reserved(&sink.subject_prefix, context.node)?;
-        connection::options(context.credentials)?;
+        Dialer::new(context.credentials)?;
         let credentials = context.credentials.clone();
         let cloudevents = sink.cloudevents;
         Ok(Arc::new(NatsDestination {
             tracker: Tracker::new(context, &subject::wildcard(&target)),
             domains: Domains::new(target.options.domain.clone()),
+            pipeline: Pipeline::default(),
             target,
             credentials,
             cloudevents,
             outbound,
-            connection: OnceCell::new(),
+            connection: Mutex::default(),
+            stream_warnings: Mutex::default(),
         }))
     }
 }
 
 impl NatsDestination {
-    async fn connection(&self) -> Result<&Connection, Failure> {
+    async fn connection(&self) -> Result<Arc<Connection>, Failure> {
         if let Some(check) = &self.outbound {
             Box::pin(check.run(std::future::ready(Ok(Vec::new())))).await?;
         }
+        let mut slot = self.connection.lock().await;
+        if let Some(Established { connection, checked_at }) = &mut *slot {
+            if connection.is_connected() {
+                *checked_at = Instant::now();
+            }
+            if checked_at.elapsed() < RECONNECT_TIMEOUT {
+                return Ok(Arc::clone(connection));
+            }
+            // The old client stays until a new one connects, because it may know more of the cluster's servers.
+            *checked_at = Instant::now();
+        }
         // Boxed, so that the connect future doesn't add to the size of every event's future.
-        let connect = || Box::pin(Connection::open(&self.target, &self.credentials));
-        self.connection.get_or_try_init(connect).await
+        let connection =
+            Arc::new(Box::pin(Connection::open(&self.target, &self.credentials)).await?);
+        *slot =
+            Some(Established { connection: Arc::clone(&connection), checked_at: Instant::now() });
+        Ok(connection)
     }
 
     async fn store(&self, delivery: &Delivery) -> Result<Receipt, Failure> {
@@ -89,7 +122,7 @@ impl NatsDestination {
 
     async fn publish(&self, delivery: &Delivery, id: String) -> Result<Receipt, Failure> {
         self.tracker.floor()?;
-        let connection = self.connection().await?;
+        let connection = &*self.connection().await?;
         let lost = connection.lost();
         connection.prepare(&self.target, &self.tracker).await?;
         let floor = self.tracker.floor()?;
@@ -102,8 +135,13 @@ impl NatsDestination {
                 headers.insert(name, value);
             }
         }
-        let acknowledged =
-            self.domains.publish(connection, subject, headers, delivery.body.clone());
+        let acknowledged = self.domains.publish(
+            connection,
+            &self.pipeline,
+            subject,
+            headers,
+            delivery.body.clone(),
+        );
         tokio::select! {
             ack = acknowledged => match ack {
                 Ok(ack) => {
@@ -150,8 +188,18 @@ impl Destination for NatsDestination {
             self.tracker.floor()?;
             let connection = self.connection().await?;
             connection.require_connected(&self.target)?;
-            connection.check_streams(&self.tracker).await?;
-            Ok(Vec::from_iter(self.domains.warning()))
+            let start = Instant::now();
+            let mut warnings = self.stream_warnings.lock().await;
+            match connection.check_streams(&self.tracker).await {
+                Ok(found) => *warnings = found,
+                // On a slow link, the requests wait behind the events, whose acknowledgments reveal a loss too.
+                Err(failure)
+                    if failure.loss.is_none()
+                        && start.elapsed() >= ACK_TIMEOUT
+                        && self.pipeline.has_advanced_since(start) => {}
+                Err(failure) => return Err(failure),
+            }
+            Ok(warnings.iter().cloned().chain(self.domains.warning()).collect())
         })
     }
 
@@ -163,7 +211,7 @@ impl Destination for NatsDestination {
         Some(Box::pin(async move {
             let connection = self.connection().await?;
             for app in formations {
-                inspection::read_back(connection, &self.target, app, &found).await?;
+                inspection::read_back(&connection, &self.target, app, &found).await?;
             }
             Ok(())
         }))
@@ -175,6 +223,7 @@ fn publish_failure(connection: &Connection, error: &PublishError) -> Failure {
     let response = error.source().and_then(|cause| cause.downcast_ref::<jetstream::Error>());
     let exceeds_stream_limit = response
         .is_some_and(|response| response.error_code() == ErrorCode::STREAM_MESSAGE_EXCEEDS_MAXIMUM);
+    let is_rate_limit = response.is_some_and(|response| response.code() == 429);
     let class = match error.kind() {
         _ if exceeds_stream_limit => FailureClass::Rejected,
         PublishErrorKind::MaxPayloadExceeded => FailureClass::Rejected,
@@ -189,5 +238,5 @@ fn publish_failure(connection: &Connection, error: &PublishError) -> Failure {
         _ if !connection.is_connected() => FailureClass::Down,
         _ => FailureClass::Transient,
     };
-    Failure { class, ..failure }
+    Failure { class, is_rate_limit, ..failure }
 }

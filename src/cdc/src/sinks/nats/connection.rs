@@ -12,21 +12,22 @@ use async_nats::jetstream::context::{
     Context, ContextBuilder, CreateStreamErrorKind, GetStreamErrorKind,
 };
 use async_nats::jetstream::stream::{Config, RetentionPolicy, StorageType, Stream};
-use async_nats::{Client, ConnectOptions, Event, ServerError};
+use async_nats::{Client, Event, ServerError};
 use tokio::sync::watch;
 
 use super::checkpoint::{Mark, Tracker};
+use super::dial::{self, Dialer};
 use super::target::{ACK_TIMEOUT, LANES, Target};
 use super::{errors, subject};
+use crate::sinks::Failure;
 use crate::sinks::credentials::SinkCredentials;
-use crate::sinks::destination::CONNECT_TIMEOUT;
-use crate::sinks::tls::Tls;
-use crate::sinks::{Failure, Invalid, fips};
 
 /// The description of the streams that a gateway creates.
 const DESCRIPTION: &str = "Document changes of Peat meshes";
 /// Deduplication window of streams that the gateway creates. It covers a failover with a long outage.
 const DUPLICATE_WINDOW: Duration = Duration::from_secs(10 * 60);
+/// The deduplication window that NATS gives a stream, unless a limit lowers it.
+const DEFAULT_DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
 
 /// The prefix of the server's message about a denied operation, in lowercase.
 const DENIAL: &str = "permissions violation";
@@ -42,8 +43,10 @@ const UNPREPARED: u64 = u64::MAX;
 /// An open connection. The client reconnects automatically for as long as this value exists.
 pub(super) struct Connection {
     pub(super) client: Client,
-    /// The context for publishing and for JetStream API calls.
+    /// The context for JetStream API calls.
     pub(super) context: Context,
+    /// The context for events, whose timeout is up to the [pipeline](super::pipeline).
+    pub(super) publisher: Context,
     /// Counts lost connections.
     disconnects: watch::Receiver<u64>,
     /// Permission violations reported by the server. They arrive asynchronously, and the denied request never
@@ -62,51 +65,56 @@ impl Connection {
         target: &Target,
         credentials: &SinkCredentials,
     ) -> Result<Self, Failure> {
-        let options = options(credentials).map_err(|invalid| Failure::down(invalid.why))?;
-        let options =
-            if target.ignores_discovered { options.ignore_discovered_servers() } else { options };
-        let options = options.name(format!("peat-gateway {}", target.org));
-        Self::connect(&target.url, target.options.domain.as_deref(), options).await
+        let mut dialer = Dialer::new(credentials).map_err(|invalid| Failure::down(invalid.why))?;
+        if target.ignores_discovered {
+            dialer.options = dialer.options.ignore_discovered_servers();
+        }
+        let name = format!("peat-gateway {}", target.org);
+        Self::connect(&target.url, &name, target.options.domain.as_deref(), dialer).await
     }
 
     /// Connects to one of the comma-separated servers in `url`.
     pub(super) async fn connect(
         url: &str,
+        name: &str,
         domain: Option<&str>,
-        options: ConnectOptions,
+        mut dialer: Dialer,
     ) -> Result<Self, Failure> {
         let (disconnect_sender, disconnects) = watch::channel(0);
         let (deny, denied) = watch::channel(Vec::new());
-        let servers: Vec<&str> = url.split_terminator(',').map(str::trim).collect();
-        let connecting = options
-            .connection_timeout(CONNECT_TIMEOUT)
-            .event_callback(move |event| {
-                match &event {
-                    Event::Disconnected | Event::Closed => {
-                        disconnect_sender.send_modify(|count| *count += 1);
-                    }
-                    // The server's permissions may have changed since the last connection.
-                    Event::Connected => deny.send_modify(Vec::clear),
-                    Event::ServerError(ServerError::Other(message))
-                        if message.to_lowercase().contains(DENIAL) =>
-                    {
-                        deny.send_modify(|denied| {
-                            if denied.len() < DENIALS_MAX && !denied.contains(message) {
-                                denied.push(message.clone());
-                            }
-                        });
-                    }
-                    _ => {}
+        dialer.options = dialer.options.name(name).event_callback(move |event| {
+            match &event {
+                Event::Disconnected | Event::Closed => {
+                    disconnect_sender.send_modify(|count| *count += 1);
                 }
-                let event = match &event {
-                    Event::ServerError(error) => errors::summary(error),
-                    other => other.to_string(),
-                };
-                tracing::debug!(event, "NATS connection");
-                std::future::ready(())
-            })
-            .connect(servers);
-        let client = connecting.await.map_err(|error| errors::failure("connect", error))?;
+                // The server's permissions may have changed since the last connection.
+                Event::Connected => deny.send_modify(Vec::clear),
+                Event::ServerError(ServerError::Other(message))
+                    if message.to_lowercase().contains(DENIAL) =>
+                {
+                    deny.send_modify(|denied| {
+                        if denied.len() < DENIALS_MAX && !denied.contains(message) {
+                            denied.push(message.clone());
+                        }
+                    });
+                }
+                _ => {}
+            }
+            let event = match &event {
+                Event::ServerError(error) => errors::summary(error),
+                other => other.to_string(),
+            };
+            tracing::debug!(event, "NATS connection");
+            std::future::ready(())
+        });
+        let client = dialer.connect(url).await.map_err(|error| {
+            let mut failure = errors::failure("connect", &error);
+            if dial::is_silence(&error) {
+                failure.reason +=
+                    "; check the address, and use tls:// if the server has handshake_first";
+            }
+            failure
+        })?;
         let api = domain.map_or_else(|| "$JS.API".to_owned(), |domain| format!("$JS.{domain}.API"));
         let context = ContextBuilder::new()
             .api_prefix(api)
@@ -114,7 +122,16 @@ impl Connection {
             .max_ack_inflight(4 * LANES)
             .backpressure_on_inflight(true)
             .build(client.clone());
-        Ok(Self { client, context, disconnects, denied, prepared_for: AtomicU64::new(UNPREPARED) })
+        let mut publisher = context.clone();
+        publisher.set_timeout(Duration::MAX);
+        Ok(Self {
+            client,
+            context,
+            publisher,
+            disconnects,
+            denied,
+            prepared_for: AtomicU64::new(UNPREPARED),
+        })
     }
 
     /// Whether the client is connected to a server.
@@ -200,8 +217,10 @@ impl Connection {
         Ok(())
     }
 
-    /// Checks that the streams still have what they acknowledged, as far as the user may query them.
-    pub(super) async fn check_streams(&self, tracker: &Tracker) -> Result<(), Failure> {
+    /// Checks that the streams still have what they acknowledged, as far as the user may query them. Returns warnings
+    /// about their settings.
+    pub(super) async fn check_streams(&self, tracker: &Tracker) -> Result<Vec<String>, Failure> {
+        let mut warnings = Vec::new();
         // The marks are read first, so every response is at least as recent as they are.
         for (name, mark) in tracker.marks()? {
             let lose = |cause: &str| Err(tracker.lose(&name, mark.sequence, cause));
@@ -219,6 +238,7 @@ impl Connection {
                 },
             };
             let info = stream.cached_info();
+            warnings.extend(deduplication_warning(&info.config));
             // Without a leader, the response comes from a replica that may lag.
             if info.cluster.as_ref().is_some_and(|cluster| cluster.leader.is_none()) {
                 continue;
@@ -247,7 +267,7 @@ impl Connection {
                 _ => tracker.confirm(&name, created.max(written)),
             }
         }
-        Ok(())
+        Ok(warnings)
     }
 
     /// Whether the message at the mark's sequence is the acknowledged one. `None` if it has been removed or can't be read.
@@ -317,7 +337,16 @@ impl Connection {
             description: Some(DESCRIPTION.into()),
             ..Config::default()
         };
-        let Err(error) = self.context.create_stream(config).await else {
+        let mut created = self.context.create_stream(config.clone()).await;
+        if let Err(CreateStreamErrorKind::JetStream(response)) =
+            created.as_ref().map_err(|error| error.kind())
+            && response.error_code() == ErrorCode::STREAM_INVALID_CONFIG
+        {
+            // The API doesn't reveal the server's limit for the window, but the default stays within it.
+            let config = Config { duplicate_window: Duration::ZERO, ..config };
+            created = self.context.create_stream(config).await;
+        }
+        let Err(error) = created else {
             tracing::info!(stream = name, subjects = wanted, "created a JetStream stream");
             return Ok(());
         };
@@ -333,7 +362,7 @@ impl Connection {
                 if response.error_code() == ErrorCode::STREAM_MAX_BYTES_REQUIRED =>
             {
                 Err(Failure::down(format!(
-                    "could not create the stream {name}: the account requires a maximum stream size; set the \
+                    "could not create the stream {name}: the account requires a maximum stream size (JetStream error 10113); set the \
                      sink's nats.max_bytes (--max-bytes), or create the stream \
                      yourself: nats stream add {name} --subjects '{wanted}' --storage file --max-bytes 10GB --defaults"
                 )))
@@ -359,27 +388,19 @@ impl Connection {
     }
 }
 
-/// Returns the connection options for these credentials. TLS is required if they include certificates.
-pub(super) fn options(credentials: &SinkCredentials) -> Result<ConnectOptions, Invalid> {
-    fips::check_nats(credentials)?;
-    let mut options = ConnectOptions::new();
-    let tls = Tls::read(credentials)?;
-    if tls.is_configured() {
-        options = options.require_tls(true).tls_client_config(tls.rustls());
-    }
-    if let Some((user, password)) = credentials.login()? {
-        options = options.user_and_password(user.to_owned(), password.to_owned());
-    }
-    if let Some(token) = &credentials.token {
-        options = options.token(token.expose().to_owned());
-    }
-    match &credentials.creds {
-        // The library's own error message may include the secret.
-        Some(creds) => options
-            .credentials(creds.expose())
-            .map_err(|_| Invalid::of("creds", "must contain a JWT and an nkey seed")),
-        None => Ok(options),
-    }
+/// Returns a warning if a limit has shortened a stream's deduplication window.
+fn deduplication_warning(stream: &Config) -> Option<String> {
+    let is_own = stream.description.as_deref() == Some(DESCRIPTION);
+    let expected = if is_own { DUPLICATE_WINDOW } else { DEFAULT_DUPLICATE_WINDOW };
+    (stream.duplicate_window < expected).then(|| {
+        format!(
+            "the stream {name} drops duplicates for only {} s, so a longer outage can store an event twice; raise any \
+             duplicate_window limit of the server, and run: nats stream edit {name} --dupe-window {}s",
+            stream.duplicate_window.as_secs(),
+            expected.as_secs(),
+            name = stream.name,
+        )
+    })
 }
 
 /// Returns a URL without any credentials, for messages.

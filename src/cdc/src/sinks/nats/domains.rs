@@ -18,6 +18,7 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
 use super::connection::Connection;
+use super::pipeline::Pipeline;
 use super::target::ACK_TIMEOUT;
 
 /// Part of the subject of requests for the account's information.
@@ -44,13 +45,16 @@ impl Domains {
     pub(super) async fn publish(
         &self,
         connection: &Connection,
+        pipeline: &Pipeline,
         subject: String,
         headers: HeaderMap,
         body: Bytes,
     ) -> Result<PublishAck, PublishError> {
         if self.other().is_none() {
             let message = PublishMessage::build().payload(body.clone()).headers(headers.clone());
-            let ack = connection.context.send_publish(subject.clone(), message).await?.await?;
+            let request =
+                async { connection.publisher.send_publish(subject.clone(), message).await?.await };
+            let ack = pipeline.timeout(request).await.ok_or(PublishErrorKind::TimedOut)??;
             if self.is_own(connection, &ack).await {
                 return Ok(ack);
             }

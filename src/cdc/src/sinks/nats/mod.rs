@@ -21,11 +21,15 @@ mod config;
 mod connection;
 mod creds_file;
 #[cfg(feature = "nats")]
+mod dial;
+#[cfg(feature = "nats")]
 mod domains;
 #[cfg(feature = "nats")]
 mod errors;
 #[cfg(feature = "nats")]
 mod inspection;
+#[cfg(feature = "nats")]
+mod pipeline;
 #[cfg(feature = "nats")]
 mod shared;
 #[cfg(feature = "nats")]

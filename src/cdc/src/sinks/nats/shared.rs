@@ -5,7 +5,8 @@ use async_nats::jetstream::Context;
 use peat_gateway_api_types::{NatsOptions, NatsSink, NatsTarget};
 use peat_gateway_crypto::tls;
 
-use super::connection::{self, Connection};
+use super::connection::Connection;
+use super::dial::Dialer;
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::{Kind, validate_credentials};
 
@@ -42,8 +43,8 @@ impl NatsConnection {
         target.normalize(&mut credentials);
         let credentials = validate_credentials(credentials.unwrap_or_default(), &target)
             .map_err(NatsError::Credentials)?;
-        let options = connection::options(&credentials).map_err(NatsError::Credentials)?;
-        let connection = Connection::connect(&target.sink.url, domain, options.name(name)).await;
+        let dialer = Dialer::new(&credentials).map_err(NatsError::Credentials)?;
+        let connection = Connection::connect(&target.sink.url, name, domain, dialer).await;
         connection.map(Self).map_err(|failure| NatsError::Connection(failure.reason))
     }
 

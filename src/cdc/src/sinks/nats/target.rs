@@ -5,7 +5,7 @@ use std::time::Duration;
 use peat_gateway_api_types::NatsOptions;
 use peat_gateway_state::ids::OrgId;
 
-/// Timeout for an ack, after which the event is published again.
+/// Timeout for an ack, after which the event is published again, and for the response to an API request.
 pub(super) const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Number of lanes. Each has at most one unacknowledged message.

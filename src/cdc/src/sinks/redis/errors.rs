@@ -119,7 +119,7 @@ fn remedy(error: &RedisError, message: &str, sink: &RedisSink) -> Option<String>
         || has("user executing the script")
         || has("ACL failure")
     {
-        let extra = if sink.cluster { "+cluster|slots +ping +readonly" } else { "+select" };
+        let extra = if sink.cluster { "+cluster|slots +ping +asking" } else { "+select" };
         format!(
             "grant the permissions: ACL SETUSER <user> ~{stream} +eval +exists +xinfo +xrevrange +xadd +xtrim {extra}"
         )

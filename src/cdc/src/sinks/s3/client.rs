@@ -105,6 +105,7 @@ impl Bucket {
                 .retry_after
                 .and_then(|text| retry_after::parse(&text, SystemTime::now())),
             is_ambiguous: error.cause == Cause::Other,
+            is_rate_limit: error.cause == Cause::Busy,
             ..Failure::new(class, format!("could not upload an object: {summary}{remedy}"))
         };
         match error.message {

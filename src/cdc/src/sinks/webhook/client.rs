@@ -182,6 +182,7 @@ async fn classify_response(
         headers,
         retry_after,
         is_ambiguous: true,
+        is_rate_limit: status == StatusCode::TOO_MANY_REQUESTS,
         ..Failure::new(class, reason).with_response(excerpt)
     })
 }
