@@ -68,6 +68,11 @@ const EXCEPTIONS: &[Exception] = &[
         reason: "SAML needs RSA key generation and decryption, and the demo must not link OpenSSL",
     },
     Exception {
+        libraries: &["openssl-sys"],
+        users: Some(&["cdc"]),
+        reason: "it only initializes librdkafka's OpenSSL, so that the exit doesn't free it under running threads",
+    },
+    Exception {
         libraries: &["jsonwebtoken", "openidconnect", "saml-rs"],
         users: Some(&["identity"]),
         reason: "they parse keys and verify XML signatures",

@@ -90,7 +90,7 @@ fn an_existing_cluster_gets_a_file_that_restores_it_from_a_bucket_under_a_new_na
         operator.run("rm -r acme .config");
         new.run(PACKAGE);
         rejects(new, &restore("foreign"), 4, "belongs to another cluster");
-        rejects(new, &restore("aws"), 4, "isn't a recovery file");
+        rejects(new, &restore("aws"), 4, "isn't a complete recovery file");
         rejects(new, &format!("runuser -u peat-gateway -- {}", restore("file")), 2, "sudo");
 
         let id = operator
