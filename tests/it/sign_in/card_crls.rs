@@ -157,6 +157,11 @@ fn a_large_crl_is_downloaded_in_bounded_memory_and_an_unusable_one_admits_nobody
         })
         .await;
 
+        let file = cluster.directory().join("cards.crl");
+        std::fs::write(&file, issuer.crl(100_000, 0, DAY_S)).unwrap();
+        let import = idp(&cluster, 0, &["crl", "import", "cards", text(&file)]);
+        assert!(import.stderr.contains("this node failed to store the CRL"), "{import:?}");
+
         // Deleting the provider frees its space.
         api.send(Method::DELETE, PROVIDER, None, &[]).await.unwrap();
         wait_for_text(&api, "/metrics", "peat_crl_disk_bytes 0", true).await;

@@ -154,7 +154,7 @@ impl Site {
             if report.contains("ok     fetched SAML metadata") { Ok(()) } else { Err(report) }
         })
         .await;
-        self.publish(None);
+        self.publish(Some("<html>Maintenance</html>".to_owned()));
         wait_for("the metadata to expire", TIMEOUT, || async {
             let begun = self.begin(1).await;
             if begun.body.contains("provider_unavailable") { Ok(()) } else { Err(begun) }

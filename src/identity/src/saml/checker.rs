@@ -101,8 +101,8 @@ impl Checker {
     /// Fetches the provider's metadata from `metadata_url`.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] if the server doesn't return it. [`Error::Misconfigured`] if it is invalid, has
-    /// expired or belongs to another provider.
+    /// [`Error::Unavailable`] if the server doesn't return it, or if it is invalid, has expired or belongs to another
+    /// provider. The next fetch may succeed, as after a maintenance page.
     pub async fn fetch(&self, fetcher: &Fetcher, now_ms: u64) -> Result<Metadata, Error> {
         let url = self.settings.metadata_url.as_deref().unwrap_or_default().trim();
         let request = fetcher.get(url).header("accept", "application/samlmetadata+xml, */*");
@@ -113,7 +113,7 @@ impl Checker {
             return Err(Error::Unavailable(format!("{url} returned the status {status}{hint}")));
         }
         let unusable = |why: String| {
-            Error::Misconfigured(format!("the SAML metadata at {url} can't be used: {why:.400}"))
+            Error::Unavailable(format!("the SAML metadata at {url} can't be used: {why:.400}"))
         };
         let xml = str::from_utf8(&body).map_err(|_| unusable("it isn't UTF-8".to_owned()))?;
         let fetched = Metadata::parse(xml).map_err(|error| unusable(error.to_string()))?;

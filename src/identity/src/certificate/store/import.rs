@@ -89,7 +89,12 @@ impl CrlStore {
             kept.map_err(CrlError::NotStored)
         });
         let imported = read.await.map_err(|error| Error::Unavailable(error.to_string()))?;
-        imported.map_err(|error| Error::Rejected(error.to_string()))
+        imported.map_err(|error| match error {
+            CrlError::NotStored(error) => {
+                Error::Unavailable(format!("this node failed to store the CRL: {error}"))
+            }
+            invalid => Error::Rejected(invalid.to_string()),
+        })
     }
 
     fn keep(&self, mut list: Crl) -> io::Result<ImportedCrl> {
