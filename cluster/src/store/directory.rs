@@ -383,7 +383,7 @@ impl Directory {
     /// Classifies a failure to read or rewrite the node's data.
     pub(super) fn unreadable(&self, error: StoreError) -> OpenError {
         let reason = describe_failure(&error);
-        if is_full(&error) {
+        if is_full(&error) || matches!(error, StoreError::NewerLog { .. }) {
             return self.error(reason).into();
         }
         if is_restriction(&error) {

@@ -70,6 +70,14 @@ pub(crate) enum StoreError {
         /// Why the bytes could not be decoded.
         reason: String,
     },
+    /// A segment of the log is intact, but a newer version wrote it.
+    #[error("{} has the layout {layout}, which this version can't read; start the newer version that wrote it", path.display())]
+    NewerLog {
+        /// The segment's file.
+        path: PathBuf,
+        /// The layout in its header.
+        layout: u32,
+    },
     /// The requested entries are not in the log.
     #[error("could not read log entries {start}..{end}: entry {missing} is not in the log")]
     MissingEntry {

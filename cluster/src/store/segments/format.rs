@@ -33,7 +33,7 @@ const MAGIC: &[u8; 4] = b"PGLS";
 const LAYOUT: u32 = 1;
 const CHECKSUM_BYTES: usize = 4;
 /// Magic, layout, number; the predecessor's number, end and chain; the preceding log ID; log metadata.
-const HEADER_BODY_BYTES: usize = 4 + 4 + 8 + 8 + 4 + 4 + ID_BYTES + METADATA_BYTES;
+pub(super) const HEADER_BODY_BYTES: usize = 4 + 4 + 8 + 8 + 4 + 4 + ID_BYTES + METADATA_BYTES;
 /// The encoded size of an optional log ID: a presence byte, the term and the index.
 const ID_BYTES: usize = 1 + 8 + 8;
 /// The encoded size of the vote, the committed position and the purged position.
@@ -68,6 +68,16 @@ pub(super) struct Header {
     pub metadata: LogMetadata,
 }
 
+/// Why a header can't be used.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum HeaderError {
+    Corrupt,
+    /// It is intact, but has a layout that this build doesn't know.
+    Newer {
+        layout: u32,
+    },
+}
+
 impl Header {
     /// Encodes the header as a full sector.
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -91,7 +101,7 @@ impl Header {
     /// # Errors
     /// A newer version wrote the header, or the header is corrupt, which a crash can't cause. Ignoring a
     /// corrupt header could resurrect truncated records.
-    pub(super) fn decode(bytes: &[u8]) -> Result<Option<Self>, String> {
+    pub(super) fn decode(bytes: &[u8]) -> Result<Option<Self>, HeaderError> {
         let Some(mut body) = bytes.get(..HEADER_BODY_BYTES + CHECKSUM_BYTES) else {
             return Ok(None);
         };
@@ -99,12 +109,12 @@ impl Header {
             return Ok(None);
         }
         if !is_intact(body) || !body.starts_with(MAGIC) {
-            return Err("its header is corrupt".to_owned());
+            return Err(HeaderError::Corrupt);
         }
         body.advance(MAGIC.len());
         let layout = body.get_u32();
         if layout != LAYOUT {
-            return Err(format!("its layout is {layout}, but this version reads {LAYOUT}"));
+            return Err(HeaderError::Newer { layout });
         }
         let number = body.get_u64();
         let position =

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::files::Files;
-use super::format::{HEADER_BYTES, Header, scan};
+use super::format::{HEADER_BYTES, Header, HeaderError, scan};
 use super::segment::{LogFile, Segment};
 use crate::store::error::StoreError;
 use crate::store::log_metadata::LogMetadata;
@@ -38,9 +38,12 @@ pub(super) fn load(folder: &Path, corrupt_header: CorruptHeader) -> Result<Files
         match Header::decode(&header) {
             Ok(Some(header)) => segments.push((header, file)),
             Ok(None) => files.unused.push(file),
-            Err(_) if corrupt_header == CorruptHeader::Skip => {}
-            Err(reason) => {
-                let reason = format!("{}: {reason}", file.path.display());
+            Err(HeaderError::Newer { layout }) => {
+                return Err(StoreError::NewerLog { path: file.path, layout });
+            }
+            Err(HeaderError::Corrupt) if corrupt_header == CorruptHeader::Skip => {}
+            Err(HeaderError::Corrupt) => {
+                let reason = format!("{}: its header is corrupt", file.path.display());
                 return Err(StoreError::Decode { what: "log", reason });
             }
         }

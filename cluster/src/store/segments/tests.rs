@@ -375,6 +375,23 @@ fn truncated_entries_do_not_reappear_if_a_header_is_corrupt() {
 }
 
 #[test]
+fn a_newer_segment_is_neither_called_corrupt_nor_skipped() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, _) = synced(folder.path(), 1).0.tail();
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[7] = 2;
+    let (body, rest) = bytes.split_at_mut(format::HEADER_BODY_BYTES);
+    rest[..4].copy_from_slice(&crc32c::crc32c(body).to_be_bytes());
+    fs::write(&path, bytes).unwrap();
+    for load in [Segments::load, Segments::salvage] {
+        let error = load(folder.path()).err().unwrap();
+        let error = crate::store::directory::Directory::at(folder.path()).unreadable(error);
+        assert!(matches!(error, crate::store::error::OpenError::Other(_)), "{error}");
+        assert!(error.to_string().contains("start the newer version"), "{error}");
+    }
+}
+
+#[test]
 fn segment_that_was_started_but_never_synced_is_not_part_of_the_log() {
     let folder = tempfile::tempdir().unwrap();
     let (segments, all) = synced(folder.path(), 60);
