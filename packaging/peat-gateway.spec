@@ -32,7 +32,7 @@ Conflicts: %{other}
 
 %description
 peat-gateway enrolls field devices in their peer-to-peer networks, and streams
-every change to their documents into Kafka, NATS, Redis, Postgres, webhooks or
+every change to their documents into Kafka, NATS, MQTT, Redis, Postgres, webhooks or
 files. It includes the admin UI and the command-line client.
 %{?variant_description}
 

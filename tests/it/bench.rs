@@ -254,7 +254,8 @@ fn a_quick_benchmark_of_queries_measures_cold_and_cached_pages_and_writes_beside
 fn a_quick_benchmark_of_delivery_measures_every_kind_of_sink() {
     let _exclusive = exclusive();
     let rows = rows_of(with_servers(), "delivery", &[]);
-    for kind in ["kafka", "nats", "redis", "postgres", "webhook-batches", "webhook-singly", "file"]
+    for kind in
+        ["kafka", "nats", "redis", "postgres", "mqtt", "webhook-batches", "webhook-singly", "file"]
     {
         let Some(row) = rows.iter().find(|row| row["name"] == format!("delivery/{kind}")) else {
             assert_eq!(kind, "kafka", "only Kafka comes from a registry that may be unreachable");

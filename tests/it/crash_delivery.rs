@@ -47,7 +47,7 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
             match server.kind {
                 Kind::Kafka => cluster.set("PEAT_CDC_KAFKA_BROKERS", &server.kind.address(*port)),
                 Kind::Nats => cluster.set("PEAT_CDC_NATS_URL", &server.kind.address(*port)),
-                Kind::Redis | Kind::Postgres => {}
+                Kind::Redis | Kind::Postgres | Kind::Mqtt => {}
             }
         }
         cluster.start_all();
@@ -65,6 +65,7 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
             servers.iter().for_each(|(_, dropper, _)| dropper.arm());
             if let Some((server, ..)) = kill.checked_sub(3).and_then(|index| servers.get_mut(index))
             {
+                server.stop_without_loss();
                 server.restart().await;
             }
             let percent = changes as u64 / 100;
@@ -133,7 +134,7 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
             );
             assert!(dropper.dropped() > 0, "no response from {name} was dropped");
             assert!(
-                server.kind == Kind::Kafka || events.len() == changes,
+                matches!(server.kind, Kind::Kafka | Kind::Mqtt) || events.len() == changes,
                 "{name} contains duplicates"
             );
         }
@@ -193,6 +194,7 @@ async fn start_servers() -> Vec<(Server, ResponseDropper, u16)> {
                 b"sensors:",
             ),
             Kind::Nats => (String::new(), b"Nats-Msg-Id"),
+            Kind::Mqtt => (String::new(), b"sensors:"),
             Kind::Redis => ("appendfsync always".to_owned(), b"EVAL"),
             Kind::Postgres => (String::new(), b"COMMIT\0"),
         };
@@ -209,7 +211,7 @@ async fn create_sinks(
     receiver: &Receiver,
     servers: &[(Server, ResponseDropper, u16)],
 ) -> BTreeMap<String, String> {
-    any.patch("/orgs/acme", &json!({ "quotas": { "max_cdc_sinks": 6 } })).await;
+    any.patch("/orgs/acme", &json!({ "quotas": { "max_cdc_sinks": 7 } })).await;
     let sinks = create_file_and_webhook(any, receiver).await.into_iter();
     let mut sinks: BTreeMap<_, _> = sinks.map(|(name, id)| (name.to_owned(), id)).collect();
     for (server, _, port) in servers {

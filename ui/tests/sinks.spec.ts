@@ -40,6 +40,11 @@ const DESTINATIONS: Destination[] = [
     stored: { stream: 'changes' },
   },
   {
+    kind: 'Mqtt',
+    typed: (address) => ({ URL: `mqtt://${address}`, "Retain each document's current state": 'on' }),
+    stored: { topic: 'peat/{org_id}/{app_id}/{collection}/{document_id}', retain: true },
+  },
+  {
     kind: 'Postgres',
     typed: (address) => ({
       URL: `postgres://${address}/postgres`,

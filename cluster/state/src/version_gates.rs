@@ -121,3 +121,5 @@ pub(crate) const SECURITY_SETTINGS_FROM: u16 = 11;
 /// The cluster version since which a revocation and an offboarding end enrollment tokens, a trim keeps the deletions that a
 /// sink has missed, a deleted formation's content is withheld, and the recovery log covers roles and people.
 pub const SAFE_DEFAULTS_FROM: u16 = 12;
+/// The cluster version since which a sink can publish to MQTT.
+pub const MQTT_FROM: u16 = 12;

@@ -28,7 +28,7 @@ const STALL_NS: i64 = 100_000_000;
 /// Added to a filter that doesn't name iroh, which warns every minute about each connection without NAT traversal.
 const QUIET_TARGETS: &str = ",iroh::socket::remote_map=off";
 /// Client libraries that log their servers' responses. Each is silent unless the filter names it.
-const CLIENT_TARGETS: [&str; 8] = [
+const CLIENT_TARGETS: [&str; 9] = [
     "async_nats",
     "aws_",
     "librdkafka",
@@ -36,6 +36,7 @@ const CLIENT_TARGETS: [&str; 8] = [
     "opentelemetry-otlp",
     "rdkafka",
     "redis",
+    "rumqttc",
     "tokio_postgres",
 ];
 /// The name by which the manual selects the observer's messages.

@@ -158,7 +158,8 @@ async fn server_sinks(demo: &mut Demo, earlier: &[SinkView]) -> Result<(), DevEr
     for (kind, sink_type) in demo.servers.sinks(SERVER_SINK_NAME) {
         let Some(sink_type) = sink_type else { continue };
         let sink = step(demo, "create a sink", create_sink(sink_type, Start::Snapshot)).await?;
-        name_sink(demo, &sink.sink_id, if kind == "Nats" { "NATS" } else { kind }).await?;
+        let name = kind.replace("Nats", "NATS").replace("Mqtt", "MQTT");
+        name_sink(demo, &sink.sink_id, &name).await?;
         demo.log(&format!("{kind} sink {}", sink.sink_type[kind]));
         demo.status.server_sinks.push(ServerSink { kind, id: sink.sink_id, line: kind.to_owned() });
     }

@@ -12,10 +12,11 @@ use rustix::process::{Resource, getrlimit};
 /// The unit of times in `/proc` (`USER_HZ`), which is the same on all supported architectures.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-const FEATURES: [(&str, bool); 10] = [
+const FEATURES: [(&str, bool); 11] = [
     ("aws-kms", cfg!(feature = "aws-kms")),
     ("fips", IS_FIPS),
     ("kafka", cfg!(feature = "kafka")),
+    ("mqtt", cfg!(feature = "mqtt")),
     ("nats", cfg!(feature = "nats")),
     ("oidc", cfg!(feature = "oidc")),
     ("postgres", cfg!(feature = "postgres")),

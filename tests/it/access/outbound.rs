@@ -97,18 +97,24 @@ fn tenants_reach_neither_the_gateways_machine_nor_each_others_topics_by_default(
         let integrator = token(&admin, "integrator", Some("acme"), None).await;
         let kafka = |topic: &str| json!({ "sink_type": { "Kafka": { "topic": topic } } });
         let redis = json!({ "sink_type": Kind::Redis.sink_type(broker) });
-        for sink in [kafka("changes"), kafka("peat.{app_id}"), redis.clone()] {
+        let mqtt = |prefix: &str| {
+            let topic = format!("{prefix}/{{app_id}}/{{document_id}}");
+            json!({ "sink_type": { "Mqtt": { "url": Kind::Mqtt.address(broker), "topic": topic } } })
+        };
+        for sink in [kafka("changes"), kafka("peat.{app_id}"), redis.clone(), mqtt("{org_id}")] {
             admin.create("/orgs/zenith/sinks", &sink).await;
         }
         let own = platform.expect(&integrator, SINKS, kafka("acme.{app_id}"), 201, "").await;
         let update = format!("PATCH /orgs/acme/sinks/{}", text(&own.json()["sink_id"]));
         let alias = json!({ "topic": "changes", "brokers": format!("localhost:{broker}") });
         let taken = ["changes", "{app_id}", "peat.field", "zenith.unused"].map(kafka);
-        for sink in taken.into_iter().chain([json!({ "sink_type": { "Kafka": alias } }), redis]) {
+        let aliased = json!({ "sink_type": { "Kafka": alias } });
+        for sink in taken.into_iter().chain([aliased, redis, mqtt("zenith"), mqtt("z{collection}")]) {
             for request in [SINKS, "POST /orgs/acme/sinks/test", &update] {
                 platform.expect(&integrator, request, sink.clone(), 403, "destination_taken").await;
             }
         }
+        platform.expect(&integrator, SINKS, mqtt("{org_id}"), 201, "").await;
         let elsewhere =
             json!({ "topic": "changes", "brokers": format!("127.0.0.1:{}", ports::free()) });
         platform
@@ -122,7 +128,7 @@ fn tenants_reach_neither_the_gateways_machine_nor_each_others_topics_by_default(
 
 /// Returns the body of one sink of each kind that connects to a server.
 fn sinks_at(host: &str, port: u16) -> Vec<Value> {
-    let brokers = [Kind::Kafka, Kind::Nats, Kind::Redis, Kind::Postgres];
+    let brokers = [Kind::Kafka, Kind::Nats, Kind::Redis, Kind::Mqtt, Kind::Postgres];
     let webhook = json!({ "Webhook": { "url": format!("http://127.0.0.1:{port}/") } });
     let at_host = |sink: Value| {
         let body = json!({ "sink_type": sink }).to_string().replace("127.0.0.1", host);
@@ -150,6 +156,7 @@ fn list_covers_providers_every_kind_of_sink_test_events_and_static_peers() {
         let port = unlisted.local_addr().unwrap().port();
         let (socket, peer_port) = udp_listener();
         let peers = |name| json!({ "static_peers": [format!("{name}@127.0.0.1:{peer_port}")] });
+        admin.patch("/orgs/acme", &json!({ "quotas": { "max_cdc_sinks": 20 } })).await;
         let mut saved = Vec::new();
         for sink in sinks_at("127.0.0.1", port) {
             saved.push(text(&admin.create("/orgs/acme/sinks", &sink).await["sink_id"]));
@@ -174,8 +181,8 @@ fn list_covers_providers_every_kind_of_sink_test_events_and_static_peers() {
         for sink in [sinks_at("127.0.0.1", port), sinks_at("localhost", port)].concat() {
             denied(SINKS, sink, 400).await;
         }
-        // Kafka, NATS and Redis pass this notation to the resolver, so it is denied only on connecting.
-        for sink in sinks_at("127.1", port).into_iter().take(3) {
+        // Kafka, NATS, Redis and MQTT pass this notation to the resolver, so it is denied only on connecting.
+        for sink in sinks_at("127.1", port).into_iter().take(4) {
             denied("POST /orgs/acme/sinks/test", sink, 200).await;
         }
         denied("POST /orgs/acme/idps", provider_at("127.0.0.1", port), 400).await;

@@ -31,14 +31,14 @@ enum Target {
 impl Target {
     fn stop(&mut self) {
         match self {
-            Target::Server(server) => server.kill(),
+            Target::Server(server) => server.stop_without_loss(),
             Target::Webhook(receivers) => {
                 receivers.iter().for_each(|receiver| receiver.fail(Some(StatusCode::FORBIDDEN)));
             }
         }
     }
 
-    /// Makes the target reject the poison event, as Kafka and NATS do by default. Returns text that its error
+    /// Makes the target reject the poison event, as the brokers already do. Returns text that its error
     /// contains.
     fn reject_poison(&self) -> &'static str {
         let server = match self {
@@ -51,6 +51,7 @@ impl Target {
         match server.kind {
             Kind::Kafka => "max.message.bytes",
             Kind::Nats => "max payload",
+            Kind::Mqtt => "max_packet_size",
             Kind::Redis => {
                 server.query(&["CONFIG", "SET", "proto-max-bulk-len", "1mb"]);
                 "proto-max-bulk-len"
@@ -86,6 +87,7 @@ impl Target {
         match server.kind {
             Kind::Kafka => server.write("settings", "message.max.bytes=4000000"),
             Kind::Nats => server.write("settings", "max_payload: 4MB"),
+            Kind::Mqtt => server.write("settings", ""),
             Kind::Redis | Kind::Postgres => {}
         }
         server.restart().await;
@@ -282,7 +284,11 @@ async fn create_all(fixture: &Fixture) -> Vec<(Vec<String>, Target)> {
         sinks.push((ids.collect(), Target::Webhook(receivers)));
     }
     for kind in Kind::ALL {
-        let settings = if kind == Kind::Redis { "appendfsync always" } else { "" };
+        let settings = match kind {
+            Kind::Redis => "appendfsync always",
+            Kind::Mqtt => "max_packet_size 1000000",
+            _ => "",
+        };
         let Some(server) = Server::prepare(kind).started(settings).await else { continue };
         let mut ids = Vec::new();
         for (payload, name) in PAYLOADS {

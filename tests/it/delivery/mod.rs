@@ -18,6 +18,7 @@ mod kafka_options;
 mod kafka_tokens;
 mod kafka_topics;
 mod limits;
+mod mqtt;
 mod nats_domains;
 mod nats_limits;
 mod nats_losses;

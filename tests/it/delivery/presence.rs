@@ -27,7 +27,7 @@ fn brokers_and_cloudevents_carry_the_same_presence_events_and_verify_ignores_the
         let options = json!({ "presence": true });
         let mut servers = vec![];
         let mut sinks = vec![];
-        for kind in [Kind::Kafka, Kind::Nats, Kind::Redis] {
+        for kind in [Kind::Kafka, Kind::Nats, Kind::Redis, Kind::Mqtt] {
             let Some(server) = Server::prepare(kind).started("").await else { continue };
             for payload in PAYLOADS {
                 let sink_type = kind.sink_type_in(server.port, payload);
@@ -75,6 +75,9 @@ fn brokers_and_cloudevents_carry_the_same_presence_events_and_verify_ignores_the
             let stored = presence(stored.iter().map(|one| serde_json::from_slice(one).unwrap()));
             assert_eq!(distinct(&stored), distinct(&expected), "{:?}, {payload}", server.kind);
         }
+        // MQTT's sinks, which come last, can't be verified.
+        sinks
+            .truncate(servers.iter().filter(|one| one.kind != Kind::Mqtt).count() * PAYLOADS.len());
         assert_results(&verify(&fixture, &sinks, false).await, "done", "no differences in 1 ", &[]);
 
         let postgres = Kind::Postgres.address(1);

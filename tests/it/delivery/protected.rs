@@ -61,6 +61,15 @@ async fn start(kind: Kind, authority: &TestCa) -> Option<(Server, Vec<String>)> 
             ),
             vec![format!("--redis rediss://127.0.0.1:{port} --stream t")],
         ),
+        Kind::Mqtt => {
+            server.write("user", &format!("peat {PASSWORD}"));
+            (
+                "allow_anonymous false\npassword_file passwords\ncafile ca.pem\ncertfile own.pem\nkeyfile own.pem\n\
+                 require_certificate true"
+                    .to_owned(),
+                vec![format!("--mqtt mqtts://127.0.0.1:{port}")],
+            )
+        }
         Kind::Postgres => {
             server.write("hba", "host all postgres all trust\nhostssl all peat all scram-sha-256 clientcert=verify-ca\n");
             let at = server.directory().display();

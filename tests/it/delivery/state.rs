@@ -242,6 +242,9 @@ fn the_last_after_of_each_key_equals_the_document_api_after_crashes_and_compacti
                 debezium["sink_type"]["Kafka"]["envelope"] = "debezium".into();
                 sinks.push(fixture.create(debezium).await);
             }
+            if kind == Kind::Mqtt {
+                sink["sink_type"]["Mqtt"]["retain"] = true.into();
+            }
             sinks.push(fixture.create(sink).await);
             servers.push(server);
         }
@@ -284,6 +287,7 @@ fn the_last_after_of_each_key_equals_the_document_api_after_crashes_and_compacti
                     assert_debezium_records_are_valid(&fixture, server);
                     compacted_table(&north, server, expected.len()).await
                 }
+                Kind::Mqtt => super::mqtt::retained_table(server, "peat/"),
                 Kind::Nats | Kind::Redis => last_afters(&parsed(&server.events().await)),
             };
             assert_eq!(table, expected, "{:?}", server.kind);

@@ -38,6 +38,33 @@ fn every_kind_of_sink_stores_each_event_once_while_it_is_throttled() {
     });
 }
 
+#[cfg(feature = "s3")]
+#[test]
+fn a_bucket_that_asks_to_slow_down_gets_each_event_once() {
+    use crate::support::bucket_front::{BucketFront, Rules};
+    use crate::support::object_store::ObjectStore;
+
+    run_scenario(1, async |fixture| {
+        let Some(store) = ObjectStore::start().await else { return };
+        let front = BucketFront::start(&store).await;
+        front.set(Rules { is_throttled: true, ..Rules::default() });
+        let login = fixture.file("login", r#"{"user": "peat", "password": "secret"}"#);
+        let bucket =
+            format!("--s3 s3://lake/peat --s3-endpoint {} --credentials-file {login}", front.url);
+        let sink = fixture.create_with(&format!("{bucket} --rotate-after 1s --attempts-max 2"));
+        fixture.write(1, 1);
+        fixture.wait_warnings(&sink, &[THROTTLED]).await;
+        wait_for("more rejections than attempts_max", BACKLOG_TIMEOUT, || {
+            let count = front.count("503 PUT", "/peat/acme/events/");
+            std::future::ready(if count > 2 { Ok(()) } else { Err(count) })
+        })
+        .await;
+        front.set(Rules::default());
+        fixture.wait_cursor(&sink, 1, 0).await;
+        assert_eq!(front.count("200 PUT", "/peat/acme/events/"), 1);
+    });
+}
+
 /// Only Kafka has quotas. The other servers get a slow link.
 async fn deliver_slowly(fixture: &Fixture, kind: Kind) {
     let settings = if kind == Kind::Redis { "appendfsync always" } else { "" };
@@ -62,7 +89,7 @@ async fn deliver_slowly(fixture: &Fixture, kind: Kind) {
     fixture.wait_cursor(&sink, EVENTS, 0).await;
     println!("{kind:?} took {:?}", start.elapsed());
     assert_eq!(server.events().await.len() as u64, EVENTS, "{kind:?}");
-    if matches!(kind, Kind::Kafka | Kind::Nats) {
+    if matches!(kind, Kind::Kafka | Kind::Nats | Kind::Mqtt) {
         // These would spend the quota on what they have already sent.
         let attempts = fixture.sink(&format!("attempts {sink}")).json();
         assert!(

@@ -100,6 +100,7 @@ fn sinks_and_identity_providers_are_offered_only_approved_suites_and_groups() {
         for (prelude, options) in [
             (Prelude::None, "--webhook https://SERVER"),
             (Prelude::None, "--kafka events --tls --brokers SERVER"),
+            (Prelude::None, "--mqtt mqtts://SERVER"),
             (Prelude::None, "--redis rediss://SERVER --stream events"),
             (Prelude::None, &format!("{bucket} https://SERVER")),
             (Prelude::Nats, "--nats events --nats-url tls://SERVER"),

@@ -59,7 +59,7 @@ async fn start_tcp(greeting: &'static str, error: Vec<u8>) -> String {
 }
 
 /// Returns the name and the options of a sink for each protocol, whose server rejects it.
-async fn rejected_sinks(http: &str) -> [(&'static str, String); 6] {
+async fn rejected_sinks(http: &str) -> [(&'static str, String); 7] {
     let echo = format!("{RESPONSE} {PASSWORD}");
     // The client sends several commands at a time.
     let redis = start_tcp("", format!("-ERR {echo}\r\n").repeat(4).into_bytes()).await;
@@ -68,6 +68,10 @@ async fn rejected_sinks(http: &str) -> [(&'static str, String); 6] {
     let fields = format!("SFATAL\0C28P01\0M{echo}\0\0");
     let length = u32::try_from(fields.len() + 4).expect("a short message").to_be_bytes();
     let postgres = start_tcp("", [b"E", &length[..], fields.as_bytes()].concat()).await;
+    // The sink's client sends its CONNECT, and gets a successful CONNACK and then a DISCONNECT with a reason string.
+    let length = u8::try_from(echo.len()).expect("a short message");
+    let packets = [0x20, 3, 0, 0, 0, 0xE0, length + 5, 0x87, length + 3, 0x1F, 0, length];
+    let mqtt = start_tcp("", [&packets[..], echo.as_bytes()].concat()).await;
     let url = format!("'http://{http}/path?key={QUERY}'");
     [
         ("webhook", format!("--webhook {url}")),
@@ -79,6 +83,7 @@ async fn rejected_sinks(http: &str) -> [(&'static str, String); 6] {
         ),
         ("bucket", format!("--s3 s3://lake/peat --s3-endpoint http://{http} --rotate-after 1s")),
         ("redis", format!("--redis redis://{redis} --stream changes")),
+        ("mqtt", format!("--mqtt mqtt://{mqtt}")),
         ("nats", format!("--nats changes --nats-url nats://{nats}")),
         ("postgres", format!("--postgres 'postgres://{postgres}/peat?sslmode=disable'")),
     ]

@@ -32,6 +32,8 @@ pub struct Rules {
     pub denied: Option<(Method, &'static str)>,
     /// Every listing also has keys that Amazon S3 allows. The server would normalize them.
     pub has_odd_keys: bool,
+    /// Uploads exceed the request rate.
+    pub is_throttled: bool,
 }
 
 struct Shared {
@@ -134,6 +136,9 @@ async fn serve(
         }
         Rules { denied: Some((of, part)), .. } if of == method && uri.path().contains(part) => {
             error(StatusCode::FORBIDDEN, "AccessDenied", "A policy denies this")
+        }
+        Rules { is_throttled: true, .. } if method == Method::PUT => {
+            error(StatusCode::SERVICE_UNAVAILABLE, "SlowDown", "Please reduce your request rate.")
         }
         Rules { is_locked: true, .. }
             if method == Method::PUT && !headers.contains_key("x-amz-checksum-sha256") =>

@@ -15,6 +15,7 @@ pub mod history;
 pub mod key_servers;
 pub mod kubernetes_mock;
 pub mod load;
+pub mod mosquitto;
 pub mod net;
 #[cfg(feature = "s3")]
 pub mod object_store;

@@ -1,4 +1,4 @@
-//! Real Kafka, NATS, Redis and Postgres servers, started by `.ci/server` and read with clients that are
+//! Real Kafka, NATS, Redis, Postgres and Mosquitto servers, started by `.ci/server` and read with clients that are
 //! separate from the gateway's.
 
 use std::fs;
@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use super::deliveries::lines;
-use super::{NOT_INSTALLED, not_run, ports, root, wait_for};
+use super::{NOT_INSTALLED, mosquitto, not_run, ports, root, wait_for};
 
 /// Timeout for a server to start listening.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -35,10 +35,11 @@ pub enum Kind {
     Nats,
     Redis,
     Postgres,
+    Mqtt,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 4] = [Kind::Kafka, Kind::Nats, Kind::Redis, Kind::Postgres];
+    pub const ALL: [Kind; 5] = [Kind::Kafka, Kind::Nats, Kind::Redis, Kind::Postgres, Kind::Mqtt];
 
     /// The kind's name in scripts and options.
     pub fn word(self) -> String {
@@ -49,7 +50,7 @@ impl Kind {
     pub fn address(self, port: u16) -> String {
         match self {
             Kind::Kafka => format!("127.0.0.1:{port}"),
-            Kind::Nats | Kind::Redis => format!("{}://127.0.0.1:{port}", self.word()),
+            Kind::Nats | Kind::Redis | Kind::Mqtt => format!("{}://127.0.0.1:{port}", self.word()),
             Kind::Postgres => format!("postgres://postgres@127.0.0.1:{port}/postgres"),
         }
     }
@@ -69,6 +70,10 @@ impl Kind {
             Kind::Nats => json!({ "Nats": { "subject_prefix": name, "url": address } }),
             Kind::Redis => json!({ "Redis": { "stream": name, "url": address } }),
             Kind::Postgres => json!({ "Postgres": { "schema": name, "url": address } }),
+            Kind::Mqtt => {
+                let topic = format!("{name}/{{app_id}}/{{document_id}}");
+                json!({ "Mqtt": { "topic": topic, "url": address } })
+            }
         }
     }
 }
@@ -105,7 +110,13 @@ impl Server {
     pub async fn started(mut self, settings: &str) -> Option<Self> {
         self.write("settings", settings);
         self.spawn();
-        self.listens().await.then_some(self)
+        if !self.listens().await {
+            return None;
+        }
+        if self.kind == Kind::Mqtt && !settings.contains("allow_anonymous false") {
+            mosquitto::start_recording(&self).await;
+        }
+        Some(self)
     }
 
     /// Restarts the server, killing it first if it is still running.
@@ -153,20 +164,38 @@ impl Server {
 
     /// Kills the server, simulating a crash.
     pub fn kill(&mut self) {
-        let Some(mut child) = self.child.take() else { return };
         // SIGKILL would leave Postgres's other processes running.
-        let signal = if self.kind == Kind::Postgres { Signal::QUIT } else { Signal::KILL };
-        kill_process(Pid::from_child(&child), signal).ok();
-        child.wait().ok();
+        self.end(if self.kind == Kind::Postgres { Signal::QUIT } else { Signal::KILL });
     }
 
-    /// Runs the server's command-line client (`kcat`, `redis-cli`, `psql`), and returns its output.
+    /// Like [`Server::kill`], but Mosquitto gets to save its data, which it would otherwise lose.
+    pub fn stop_without_loss(&mut self) {
+        if self.kind == Kind::Mqtt { self.end(Signal::TERM) } else { self.kill() }
+    }
+
+    fn end(&mut self, signal: Signal) {
+        self.signal(signal);
+        if let Some(mut child) = self.child.take() {
+            child.wait().ok();
+        }
+    }
+
+    /// Sends a signal, if the server is running.
+    pub fn signal(&self, signal: Signal) {
+        if let Some(child) = &self.child {
+            kill_process(Pid::from_child(child), signal).ok();
+        }
+    }
+
+    /// Runs the server's command-line client (`kcat`, `redis-cli`, `psql`, `mosquitto_pub`), and returns its output.
     pub fn query(&self, arguments: &[&str]) -> String {
         let address = self.kind.address(self.port);
+        let port = self.port.to_string();
         let (program, options): (_, &[&str]) = match self.kind {
             Kind::Kafka => ("kcat", &["-b", &address, "-m", "30", "-C", "-e", "-q"]),
             Kind::Redis => ("redis-cli", &["-u", &address, "-c", "--raw"]),
             Kind::Postgres => ("psql", &[&address, "-XAtc"]),
+            Kind::Mqtt => ("mosquitto_pub", &["-h", "127.0.0.1", "-p", &port, "-q", "1"]),
             Kind::Nats => unreachable!("NATS has no client in Debian"),
         };
         let output =
@@ -184,6 +213,11 @@ impl Server {
     pub async fn events_in(&self, name: &str) -> Vec<Vec<u8>> {
         let text = match self.kind {
             Kind::Nats => return self.messages(name).await,
+            Kind::Mqtt => {
+                let messages = mosquitto::recorded(self).into_iter();
+                let messages = messages.filter(|(topic, _)| topic.starts_with(&format!("{name}/")));
+                messages.map(|(_, payload)| payload + "\n").collect()
+            }
             Kind::Kafka => self.query(&["-t", &format!("{name}.field")]),
             Kind::Redis => self.query(&["XRANGE", name, "-", "+"]),
             // Order by the transaction that wrote each row.

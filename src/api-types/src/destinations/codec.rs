@@ -72,6 +72,7 @@ impl SinkSettings {
             }
             (SinkType::Redis(sink), _) => Target::Redis(sink),
             (SinkType::Postgres(sink), _) => Target::Postgres(sink),
+            (SinkType::Mqtt(sink), _) => Target::Mqtt(sink),
         };
         Self { target, events }
     }
@@ -115,6 +116,7 @@ impl SinkSettings {
             Target::Kafka(target) => SinkType::Kafka(target.sink),
             Target::Redis(sink) => SinkType::Redis(sink),
             Target::Postgres(sink) => SinkType::Postgres(sink),
+            Target::Mqtt(sink) => SinkType::Mqtt(sink),
         }
     }
 
@@ -150,7 +152,7 @@ impl SinkSettings {
                 let HttpAccess { route, aws_node_identity } = access;
                 SinkOptions { kafka: Some(options), route, aws_node_identity, ..events }
             }
-            Target::Webhook(_) | Target::Redis(_) | Target::Postgres(_) => events,
+            Target::Webhook(_) | Target::Redis(_) | Target::Postgres(_) | Target::Mqtt(_) => events,
         };
         options.normalize();
         options
@@ -193,6 +195,7 @@ impl SinkType {
             Self::Kafka(_) => "Kafka",
             Self::Redis(_) => "Redis",
             Self::Postgres(_) => "Postgres",
+            Self::Mqtt(_) => "Mqtt",
         }
     }
 
@@ -339,6 +342,7 @@ mod tests {
             { "Kafka": { "topic": "a" } },
             { "Redis": { "url": "redis://a", "stream": "a" } },
             { "Postgres": { "url": "postgres://a/b" } },
+            { "Mqtt": { "url": "mqtt://a", "retain": true } },
         ]);
         let all = json!({
             "keep_fields": ["a"], "omit_before": true, "confirm_repairs": true, "presence": true, "deletion_reasons": true,
@@ -365,6 +369,6 @@ mod tests {
                 kinds.insert(settings.target.kind());
             }
         }
-        assert_eq!(kinds.len(), 7);
+        assert_eq!(kinds.len(), 8);
     }
 }

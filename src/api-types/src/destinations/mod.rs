@@ -6,6 +6,7 @@
 mod codec;
 mod file;
 mod kafka;
+mod mqtt;
 mod nats;
 mod options;
 mod postgres;
@@ -20,6 +21,7 @@ use utoipa::ToSchema;
 pub use codec::{InvalidOption, UnreadableSettings};
 pub use file::*;
 pub use kafka::*;
+pub use mqtt::*;
 pub use nats::*;
 pub use options::*;
 pub use postgres::*;
@@ -38,4 +40,5 @@ pub enum SinkType {
     Kafka(KafkaSink),
     Redis(RedisSink),
     Postgres(PostgresSink),
+    Mqtt(MqttSink),
 }

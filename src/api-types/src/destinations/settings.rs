@@ -6,7 +6,7 @@
 use peat_gateway_state::record::Sink;
 
 use super::{
-    FileOptions, FileSink, KafkaOptions, KafkaSink, NatsOptions, NatsSink, Partitioning,
+    FileOptions, FileSink, KafkaOptions, KafkaSink, MqttSink, NatsOptions, NatsSink, Partitioning,
     PostgresSink, RedisSink, S3Options, SinkRoute, WebhookSink,
 };
 
@@ -42,6 +42,7 @@ pub enum Target {
     Kafka(KafkaTarget),
     Redis(RedisSink),
     Postgres(PostgresSink),
+    Mqtt(MqttSink),
 }
 
 /// A JetStream stream.
@@ -115,6 +116,7 @@ impl Target {
             Self::Kafka(_) => "kafka",
             Self::Redis(_) => "redis",
             Self::Postgres(_) => "postgres",
+            Self::Mqtt(_) => "mqtt",
         }
     }
 }

@@ -40,7 +40,7 @@ impl From<SinkFilter> for Filter {
 
 /// A sink's credentials for its destination, which the API never returns. Webhook:
 /// `signing_secret`, `headers`, and `bearer_token` or `user` and `password`. NATS: `user` and
-/// `password`, or `token`, or `creds`. Kafka, Redis, Postgres: `user`, `password`. For TLS with any
+/// `password`, or `token`, or `creds`. Kafka, Redis, Postgres, MQTT: `user`, `password`. For TLS with any
 /// of these: `ca`, `client_certificate`, `client_key`. For any sink that hashes fields: `hash_key`.
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -58,7 +58,7 @@ pub struct Credentials {
     /// Additional HTTP headers for each webhook request; at most 16.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
-    /// The user name for NATS, Kafka, Redis, Postgres, or a webhook's Basic authentication.
+    /// The user name for NATS, Kafka, Redis, Postgres, MQTT, or a webhook's Basic authentication.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// The user's password.

@@ -160,7 +160,7 @@ async fn seek_sink(
 }
 
 /// Starts a job that compares a sink's destination with the gateway, document by document, and optionally
-/// repairs it. Webhook and file sinks can't be verified.
+/// repairs it. Webhook, file and MQTT sinks can't be verified.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/sinks/{sink_id}/verify",

@@ -5,9 +5,9 @@ use std::fmt;
 use peat_gateway_api_types::KafkaTarget;
 use peat_gateway_state::ids::OrgId;
 
-use super::{Kind, NodeSettings, Server, Settings, Target, kafka, redis};
+use super::{Kind, NodeSettings, Server, Settings, Target, kafka, mqtt, redis};
 
-/// The Kafka topics or the Redis stream that a sink writes to.
+/// The Kafka or MQTT topics or the Redis stream that a sink writes to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Channel {
     /// The servers that the sink connects to first.
@@ -21,13 +21,15 @@ enum Name {
     Topic(String),
     /// Every topic whose name begins with this organization and a dot.
     TopicsOf(OrgId),
+    /// MQTT topics, in which `{app_id}` stands for any text within a level.
+    MqttTopic(String),
     /// A stream in a database.
     Stream(u16, String),
 }
 
 impl Settings {
     /// Returns the sink's channel, or `None` if its type keeps organizations apart by itself.
-    pub fn channel(&self, node: &NodeSettings) -> Option<Channel> {
+    pub fn channel(&self, org: &OrgId, node: &NodeSettings) -> Option<Channel> {
         match &self.target {
             Target::Kafka(KafkaTarget { sink, .. }) => {
                 let servers = kafka::servers(&kafka::brokers(sink, node).ok()?);
@@ -38,6 +40,10 @@ impl Settings {
             Target::Redis(sink) => {
                 let name = Name::Stream(redis::database(sink)?, sink.stream.clone());
                 Some(Channel { servers: sink.hosts(), name })
+            }
+            Target::Mqtt(sink) => {
+                let topic = mqtt::Template::parse(&sink.topic).ok()?.pattern(org, kafka::FORMATION);
+                Some(Channel { servers: sink.hosts(), name: Name::MqttTopic(topic) })
             }
             Target::Nats(_)
             | Target::Webhook(_)
@@ -59,10 +65,8 @@ impl Channel {
     pub fn overlaps(&self, other: &Self) -> bool {
         match (&self.name, &other.name) {
             // IDs have no dots, so a placeholder never spans one.
-            (Name::Topic(one), Name::Topic(two)) => {
-                one.split('.').count() == two.split('.').count()
-                    && one.split('.').zip(two.split('.')).all(|(one, two)| can_match(one, two))
-            }
+            (Name::Topic(one), Name::Topic(two)) => all_can_match(one, two, '.'),
+            (Name::MqttTopic(one), Name::MqttTopic(two)) => all_can_match(one, two, '/'),
             (Name::Topic(topic), Name::TopicsOf(org))
             | (Name::TopicsOf(org), Name::Topic(topic)) => {
                 topic.split_once('.').is_some_and(|(first, _)| can_match(first, org.as_str()))
@@ -77,9 +81,18 @@ impl fmt::Display for Channel {
         match &self.name {
             Name::Topic(topic) => write!(formatter, "topic {topic}"),
             Name::TopicsOf(org) => write!(formatter, "topics {org}.*"),
+            Name::MqttTopic(topic) => {
+                write!(formatter, "topics {}", topic.replace(kafka::FORMATION, "+"))
+            }
             Name::Stream(_, stream) => write!(formatter, "stream {stream}"),
         }
     }
+}
+
+/// Whether two names have equally many parts, each of which [can match](can_match).
+fn all_can_match(one: &str, two: &str, separator: char) -> bool {
+    one.split(separator).count() == two.split(separator).count()
+        && one.split(separator).zip(two.split(separator)).all(|(one, two)| can_match(one, two))
 }
 
 /// Whether two names can be equal once their placeholders are filled in. Ignores the text between two placeholders, so

@@ -26,6 +26,7 @@ mod invalid;
 mod kafka;
 mod kind;
 mod masking;
+mod mqtt;
 mod nats;
 mod outbound;
 mod postgres;
@@ -100,6 +101,7 @@ kinds! {
     Kafka needs "kafka";
     Redis needs "redis";
     Postgres needs "postgres";
+    Mqtt needs "mqtt";
 }
 
 #[cfg(not(feature = "full"))]

@@ -63,9 +63,11 @@ pub(crate) async fn probe(
             target.sink.url = node.nats_url.clone().ok_or_else(missing)?;
             Route::of_platform(target.hosts())
         }
-        Target::Kafka(_) | Target::Nats(_) | Target::Redis(_) | Target::Postgres(_) => {
-            Route { guard, servers: settings.kind().hosts() }
-        }
+        Target::Kafka(_)
+        | Target::Nats(_)
+        | Target::Redis(_)
+        | Target::Postgres(_)
+        | Target::Mqtt(_) => Route { guard, servers: settings.kind().hosts() },
     };
     route.connect_any(timeout).await
 }

@@ -78,7 +78,7 @@ impl Settings {
             Target::Nats(target) => nats::check_options(&target.options)?,
             Target::File(target) => file::check_options(target)?,
             Target::S3(target) => s3::check_options(target)?,
-            Target::Webhook(_) | Target::Redis(_) | Target::Postgres(_) => {}
+            Target::Webhook(_) | Target::Redis(_) | Target::Postgres(_) | Target::Mqtt(_) => {}
         }
         let server = self.http_server().and_then(|url| server_url::server(&url, 0));
         let checked =
@@ -167,6 +167,7 @@ impl Settings {
             Target::Nats(target) => target.sink.subject_prefix.clone(),
             Target::Redis(sink) => sink.stream.clone(),
             Target::Postgres(sink) => sink.schema.clone(),
+            Target::Mqtt(sink) => format!("{} {}", sink.topic, sink.retain),
             Target::Webhook(sink) => sink.url.split('?').next().unwrap_or_default().to_owned(),
             Target::S3(S3Target { sink, bucket, partition_by, .. }) => {
                 let endpoint = bucket.endpoint.as_deref().unwrap_or_default();
@@ -188,7 +189,11 @@ impl Settings {
             }
             Target::Postgres(sink) => postgres::database(sink),
             Target::Redis(sink) => redis::database(sink).unwrap_or(0).to_string(),
-            Target::Nats(_) | Target::Webhook(_) | Target::File(_) | Target::S3(_) => String::new(),
+            Target::Nats(_)
+            | Target::Webhook(_)
+            | Target::File(_)
+            | Target::S3(_)
+            | Target::Mqtt(_) => String::new(),
         };
         let hosts: BTreeSet<Server> = self.kind().hosts().into_iter().collect();
         json!([hosts, self.place(), detail]).to_string()
@@ -196,8 +201,9 @@ impl Settings {
 
     /// Whether the deletion of an erased document removes its content from the destination.
     pub(crate) fn removes_content(&self, payload: Payload) -> bool {
-        match self.target {
+        match &self.target {
             Target::Postgres(_) => true,
+            Target::Mqtt(sink) => sink.retain,
             // Only this payload has Kafka's tombstones.
             Target::Kafka(_) => payload == Payload::State,
             Target::Nats(_)
@@ -217,7 +223,8 @@ impl Settings {
             | Target::File(_)
             | Target::S3(_)
             | Target::Kafka(_)
-            | Target::Redis(_) => false,
+            | Target::Redis(_)
+            | Target::Mqtt(_) => false,
         }
     }
 
@@ -230,7 +237,8 @@ impl Settings {
             | Target::Webhook(_)
             | Target::File(_)
             | Target::Redis(_)
-            | Target::Postgres(_) => None,
+            | Target::Postgres(_)
+            | Target::Mqtt(_) => None,
         }
     }
 

@@ -66,6 +66,7 @@ fn folder(sink: &Sink) -> Option<Folder> {
         | Target::Webhook(_)
         | Target::Kafka(_)
         | Target::Redis(_)
+        | Target::Mqtt(_)
         | Target::Postgres(_) => None,
     }
 }

@@ -47,8 +47,8 @@ impl Settings {
     /// Returns the first cluster version that has these settings.
     fn version(&self) -> u16 {
         let SinkOptions { route, partition_by, s3, kafka, .. } = self.options();
-        if !self.has_options() {
-            self.kind().version()
+        let of_options = if !self.has_options() {
+            FIRST_VERSION
         } else if self.events.devices {
             SAFE_DEFAULTS_FROM
         } else if route.is_some()
@@ -63,6 +63,7 @@ impl Settings {
             DELETION_REASONS_FROM
         } else {
             COVERAGE_FROM
-        }
+        };
+        of_options.max(self.kind().version())
     }
 }

@@ -229,6 +229,7 @@ fn has_secret_in_url(sink_type: &SinkType, has_password: bool) -> bool {
     let (url, allows_user) = match sink_type {
         SinkType::Webhook(webhook) => (&webhook.url, false),
         SinkType::Nats(nats) => (&nats.url, false),
+        SinkType::Mqtt(mqtt) => (&mqtt.url, false),
         // Without a separate password, Redis reads `redis://text@host` as a password.
         SinkType::Redis(redis) => (&redis.url, has_password),
         SinkType::Postgres(postgres) if postgres.url.replace(' ', "").contains("password=") => {

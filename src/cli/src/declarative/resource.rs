@@ -290,6 +290,7 @@ impl Resource {
         let server = destination.map(|destination| match destination {
             SinkType::Webhook(webhook) => json!(webhook.url),
             SinkType::Nats(nats) => json!(nats.url),
+            SinkType::Mqtt(mqtt) => json!(mqtt.url),
             SinkType::Redis(redis) => json!(redis.url),
             SinkType::Postgres(postgres) => json!(postgres.url),
             SinkType::Kafka(kafka) => json!([kafka.brokers, kafka.uses_tls(), kafka.sasl]),

@@ -60,7 +60,7 @@ fn with_defaults(mut sink_type: SinkType) -> Value {
             kafka.compression.get_or_insert_default();
             kafka.envelope.get_or_insert_default();
         }
-        SinkType::Nats(_) | SinkType::Redis(_) | SinkType::Postgres(_) => {}
+        SinkType::Nats(_) | SinkType::Redis(_) | SinkType::Postgres(_) | SinkType::Mqtt(_) => {}
     }
     json!(sink_type)
 }

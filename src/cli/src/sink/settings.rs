@@ -3,8 +3,8 @@
 use clap::builder::TypedValueParser;
 use clap::{ArgGroup, Args};
 use peat_gateway_api_types::{
-    FileSink, KafkaCompression, KafkaEnvelope, KafkaSink, NatsSink, PostgresSink, RedisSink,
-    SaslMechanism, SinkOptions, SinkType, WebhookFormat, WebhookSink,
+    FileSink, KafkaCompression, KafkaEnvelope, KafkaSink, MqttSink, NatsSink, PostgresSink,
+    RedisSink, SaslMechanism, SinkOptions, SinkType, WebhookFormat, WebhookSink,
 };
 
 use super::options::DestinationOptions;
@@ -22,7 +22,7 @@ enum Codec {
 }
 
 #[derive(Args, Debug, Default, PartialEq)]
-#[command(group(ArgGroup::new("kind").args(["file", "webhook", "nats", "kafka", "redis", "postgres"])))]
+#[command(group(ArgGroup::new("kind").args(["file", "webhook", "nats", "kafka", "redis", "postgres", "mqtt"])))]
 pub(super) struct SinkSettings {
     /// Write NDJSON files to this subdirectory of the node's sink directory
     #[arg(long, value_name = "NAME")]
@@ -43,6 +43,9 @@ pub(super) struct SinkSettings {
     /// Write to tables in this database: postgres://user@host/database or key=value pairs, as psql accepts them
     #[arg(long, value_name = "URL")]
     postgres: Option<String>,
+    /// Publish to this MQTT 5 broker: mqtt://host:1883, or mqtts:// for TLS
+    #[arg(long, value_name = "URL")]
+    mqtt: Option<String>,
     /// NATS: server URL; defaults to PEAT_CDC_NATS_URL
     #[arg(long, value_name = "URL", requires = "nats")]
     nats_url: Option<String>,
@@ -91,6 +94,12 @@ pub(super) struct SinkSettings {
     /// Postgres: schema of the tables; defaults to peat
     #[arg(long, value_name = "NAME")]
     schema: Option<String>,
+    /// MQTT: topic template; defaults to peat/{org_id}/{app_id}/{collection}/{document_id}
+    #[arg(long, value_name = "TEMPLATE")]
+    topic: Option<String>,
+    /// MQTT: have the broker retain each document's current state; requires --payload state
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    retain: Option<bool>,
     #[command(flatten)]
     options: DestinationOptions,
 }
@@ -134,7 +143,8 @@ impl SinkSettings {
         options: &mut SinkOptions,
     ) -> Result<SinkType, Failure> {
         if self.options.s3.is_some() && stored.is_none() {
-            let others = [&self.webhook, &self.nats, &self.kafka, &self.redis, &self.postgres];
+            let others =
+                [&self.webhook, &self.nats, &self.kafka, &self.redis, &self.postgres, &self.mqtt];
             if others.into_iter().any(Option::is_some) {
                 return Err(invalid("--s3 applies to another kind of sink"));
             }
@@ -180,6 +190,10 @@ impl SinkSettings {
                 redis.maxlen = self.maxlen.take().or(redis.maxlen);
             }
             SinkType::Postgres(postgres) => apply(&mut self.schema, &mut postgres.schema),
+            SinkType::Mqtt(mqtt) => {
+                apply(&mut self.topic, &mut mqtt.topic);
+                apply(&mut self.retain, &mut mqtt.retain);
+            }
         }
         match self.first_unused() {
             Some(option) => Err(invalid(format!("{option} applies to another kind of sink"))),
@@ -236,10 +250,16 @@ impl SinkSettings {
                 _ => PostgresSink { url, schema: PostgresSink::DEFAULT_SCHEMA.to_owned() },
             }));
         }
+        if let Some(url) = self.mqtt.take() {
+            return Ok(SinkType::Mqtt(match stored {
+                Some(SinkType::Mqtt(stored)) => MqttSink { url, ..stored },
+                _ => MqttSink { url, topic: MqttSink::DEFAULT_TOPIC.to_owned(), retain: false },
+            }));
+        }
         stored.ok_or_else(|| {
             Failure::new(
                 Exit::Usage,
-                "specify --file, --s3, --webhook, --nats, --kafka, --redis or --postgres",
+                "specify --file, --s3, --webhook, --nats, --kafka, --redis, --postgres or --mqtt",
             )
         })
     }
@@ -263,6 +283,8 @@ impl SinkSettings {
             ("--cluster", self.cluster.is_some()),
             ("--maxlen", self.maxlen.is_some()),
             ("--schema", self.schema.is_some()),
+            ("--topic", self.topic.is_some()),
+            ("--retain", self.retain.is_some()),
         ];
         options.into_iter().find_map(|(option, is_unused)| is_unused.then_some(option))
     }

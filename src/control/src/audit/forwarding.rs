@@ -21,7 +21,7 @@ use super::readable_chain;
 use crate::access::{Operation, Resource, authorize};
 use crate::sinks::encryption::{checked_settings, complete};
 use crate::sinks::ownership::require_own;
-use crate::sinks::payload::needs_state;
+use crate::sinks::payload::{needs_state, retains};
 use crate::store::Store;
 use crate::{Call, Error, Reply, Snapshot, org_id, seal_domain};
 
@@ -88,12 +88,16 @@ impl AuditForwarding {
         )?;
         require_own(&self.store, &self.sink_settings, call, owner.as_ref(), &destination).await?;
         if destination.writes_documents() {
-            let detail = "a Postgres sink can only store documents; forward to a file, webhook, NATS, Kafka or Redis";
+            let detail = "a Postgres sink can only store documents; forward to a file, webhook, NATS, Kafka, Redis or MQTT";
             return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type", detail));
         }
         if needs_state(&destination) {
             let detail = "the envelope 'debezium' can only carry documents; omit it";
             return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type/Kafka/envelope", detail));
+        }
+        if retains(&destination) {
+            let detail = "only documents can be retained; omit retain";
+            return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type/Mqtt/retain", detail));
         }
         if credentials.as_ref().is_some_and(|given| given.hash_key.is_some()) {
             let detail = "hash_key applies only to sinks; audit entries are forwarded unredacted";

@@ -39,9 +39,9 @@ impl Jobs {
 
 /// Returns why a sink can't be verified, if it can't.
 fn obstacle(sink: &Sink) -> Option<&'static str> {
-    if matches!(sink.sink_type.name(), "Webhook" | "File") {
+    if matches!(sink.sink_type.name(), "Webhook" | "File" | "Mqtt") {
         return Some(
-            "the gateway can't read back what a webhook or file sink has delivered; to deliver every document \
+            "the gateway can't read back what a webhook, file or MQTT sink has delivered; to deliver every document \
              again, run `sink backfill --all`",
         );
     }

@@ -1,4 +1,4 @@
-//! Keeps an organization from writing to another one's Kafka topic or Redis stream.
+//! Keeps an organization from writing to another one's Kafka or MQTT topic or Redis stream.
 //!
 //! The other sink types need no check. NATS subjects and file paths begin with the organization, and Postgres rows are
 //! keyed by it.
@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use peat_gateway_cdc::sinks::{Channel, NodeSettings, Server, Settings};
+use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 use tokio::net::lookup_host;
@@ -31,7 +32,7 @@ pub(crate) async fn require_own(
     settings: &Settings,
 ) -> Result<(), Error> {
     let Some(org) = org else { return Ok(()) };
-    let Some(wanted) = settings.channel(node) else { return Ok(()) };
+    let Some(wanted) = settings.channel(org, node) else { return Ok(()) };
     if call.caller.may(Operation::ReachInside, Resource::Platform) {
         return Ok(());
     }
@@ -43,7 +44,8 @@ pub(crate) async fn require_own(
         .chain(forwardings.map(|one| (one.org_id, one.settings.sink_type)));
     let mut foreign = Vec::new();
     for (owner, kind) in stored {
-        let channel = Settings::read(&kind).ok().and_then(|settings| settings.channel(node));
+        let writer = OrgId::from_trusted(chain_name(owner.as_ref()));
+        let channel = Settings::read(&kind).ok().and_then(|one| one.channel(&writer, node));
         match channel {
             Some(channel) if owner.as_ref() != Some(org) => foreign.push(channel),
             Some(channel) if channel == wanted => return Ok(()),
@@ -65,7 +67,7 @@ pub(crate) async fn require_own(
     }
     let detail = format!(
         "cannot write to {wanted}: it may belong to another organization on the same servers; choose a name \
-         that begins with '{org}.', or ask a platform administrator to save the destination"
+         that begins with '{org}' and a separator, or ask a platform administrator to save the destination"
     );
     Err(Error::new(Kind::Forbidden, "destination_taken", detail))
 }

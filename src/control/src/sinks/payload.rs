@@ -54,6 +54,11 @@ impl PayloadSettings {
                           envelope 'plain'";
             return Err(Error::field(INVALID_PAYLOAD, "/payload", detail));
         }
+        if self.payload != Payload::State && retains(destination) {
+            let detail = "retain requires the payload 'state', because a patch doesn't describe its whole document; set \
+                          that payload (--payload state)";
+            return Err(Error::field(INVALID_PAYLOAD, "/payload", detail));
+        }
         if self.payload != Payload::State && options.omit_before {
             let detail =
                 "omit_before requires the payload 'state', because only those events have 'before'";
@@ -87,4 +92,9 @@ impl PayloadSettings {
 /// Whether a destination's settings work only with [`Payload::State`].
 pub(crate) fn needs_state(destination: &Settings) -> bool {
     matches!(&destination.target, Target::Kafka(kafka) if kafka.sink.needs_state_payload())
+}
+
+/// Whether a destination keeps each document's last event as its state.
+pub(crate) fn retains(destination: &Settings) -> bool {
+    matches!(&destination.target, Target::Mqtt(mqtt) if mqtt.retain)
 }

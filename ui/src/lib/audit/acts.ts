@@ -63,7 +63,9 @@ export function forwardChain(org_id: string | undefined, stored: Forwarding): Ac
           ...FORWARDING_KIND_FIELD,
           choices: FORWARDING_KIND_FIELD.choices?.filter(([kind]) => kind !== 'Postgres'),
         },
-        ...settingFields(form.text('kind')).filter(({ name }) => name !== 'Kafka/envelope'),
+        ...settingFields(form.text('kind')).filter(
+          ({ name }) => !['Kafka/envelope', 'Mqtt/retain'].includes(name),
+        ),
         ...options,
         ...credentialFields(form.text('kind')),
         ...(stored ? [REMOVE_CREDENTIALS_FIELD] : []),

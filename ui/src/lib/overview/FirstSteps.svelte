@@ -29,7 +29,7 @@
     },
     {
       title: 'Add a sink',
-      text: 'Changes flow to files, a webhook, Kafka, NATS, Redis or Postgres.',
+      text: 'Changes flow to files, a webhook, Kafka, NATS, MQTT, Redis or Postgres.',
       done: !!usage?.sinks.used,
       act: organization && createFirstSink(organization),
     },

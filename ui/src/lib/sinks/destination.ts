@@ -19,6 +19,7 @@ const DEFAULTS: Record<string, string | undefined> = {
   'Nats/url': "the gateway's own",
   'Redis/maxlen': 'no limit',
   'Postgres/schema': 'peat',
+  'Mqtt/topic': 'peat/{org_id}/{app_id}/{collection}/{document_id}',
   'File/rotate_bytes': '256 MiB',
   'File/rotate_ms': 'no limit',
   'S3/rotate_ms': '5 s',
@@ -164,6 +165,19 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
       ],
       credentials: ['user', 'password', ...TLS],
     },
+    Mqtt: {
+      settings: [
+        { ...url('mqtts://host:8883'), hint: 'An MQTT 5 broker. Use mqtt:// without TLS.' },
+        { name: 'topic', label: 'Topic', hint: 'Must include {app_id} and {document_id}.' },
+        {
+          name: 'retain',
+          label: "Retain each document's current state",
+          hint: 'A deletion clears it. Requires the payload “state”.',
+          kind: 'check',
+        },
+      ],
+      credentials: ['user', 'password', ...TLS],
+    },
     File: {
       settings: [
         { name: 'name', label: 'Directory', hint: 'A subdirectory of PEAT_FILE_SINK_DIR.', required: true },
@@ -188,11 +202,13 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
     },
   };
 
+const kindLabel = (kind: string): string => kind.replace('Nats', 'NATS').replace('Mqtt', 'MQTT');
+
 export const KIND_FIELD: FieldSpec = {
   name: 'kind',
   label: 'Kind',
   half: true,
-  choices: Object.keys(KINDS).map((kind) => [kind, kind.replace('Nats', 'NATS')]),
+  choices: Object.keys(KINDS).map((kind) => [kind, kindLabel(kind)]),
 };
 
 /** Audit log forwarding has no options, and therefore no bucket. */
@@ -214,9 +230,7 @@ function unpack(type: SinkType): [string, Record<string, unknown>] {
 export function destinationSummary(type: SinkType, options?: Schemas['SinkOptions'] | null): string {
   const [kind, { url, brokers, topic, subject_prefix, stream, name }] = unpack(type);
   if (options?.s3) return `S3 · ${options.s3.url} · ${name}`;
-  return [kind.replace('Nats', 'NATS'), url, brokers, topic, subject_prefix, stream, name]
-    .filter(Boolean)
-    .join(' · ');
+  return [kindLabel(kind), url, brokers, topic, subject_prefix, stream, name].filter(Boolean).join(' · ');
 }
 
 /** A setting's field is named `Kind/setting`, to match the JSON pointers in validation errors. */

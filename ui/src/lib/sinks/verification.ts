@@ -6,7 +6,7 @@ import { commandLine } from '#lib/text/shell.ts';
 
 /** Returns whether the gateway can read back what it has delivered to a sink. */
 export function isReadable({ sink_type }: Sink): boolean {
-  return !('Webhook' in sink_type || 'File' in sink_type);
+  return !('Webhook' in sink_type || 'File' in sink_type || 'Mqtt' in sink_type);
 }
 
 export function verifySink(sink: Sink): Act {

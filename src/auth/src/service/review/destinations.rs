@@ -37,6 +37,7 @@ impl Address {
             Target::Nats(nats) => (nats.sink.url, nats.sink.subject_prefix),
             Target::Kafka(kafka) => (kafka.sink.brokers, kafka.sink.topic),
             Target::Postgres(postgres) => (postgres.url, postgres.schema),
+            Target::Mqtt(mqtt) => (mqtt.url, mqtt.topic),
             Target::Webhook(webhook) => (webhook.url, String::new()),
             Target::Redis(redis) => {
                 entries_max = redis.maxlen.unwrap_or(entries_max);

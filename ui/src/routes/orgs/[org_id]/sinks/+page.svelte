@@ -32,7 +32,7 @@
     key={({ sink_id }) => sink_id}
     columns={['Sink', 'State', 'Destination', 'Lag', 'Dead letters']}
     numeric={['Lag', 'Dead letters']}
-    empty="No sinks yet. A sink delivers every change to Kafka, NATS, Redis, Postgres, a webhook or files."
+    empty="No sinks yet. A sink delivers every change to Kafka, NATS, MQTT, Redis, Postgres, a webhook or files."
     command={commandLine('sink create', [], { org: params.org_id, file: 'stream' })}
   >
     {#snippet cells(sink)}
