@@ -15,10 +15,9 @@ pub(super) fn compare(value: &Value, operator: Operator, wanted: &Value) -> Opti
     if is_ordered || operator == Operator::Equal {
         if written_time(value).is_some() || written_time(wanted).is_some() {
             match time(value).zip(time(wanted)) {
-                Some((value, day))
-                    if !is_ordered && has_form(wanted, &["0000-00-00", "0000/00/00"]) =>
-                {
-                    return Some((day..day + NANOS_PER_DAY).contains(&value));
+                Some((value, day)) if has_form(wanted, &["0000-00-00", "0000/00/00"]) => {
+                    let start_of_day = value - value.rem_euclid(NANOS_PER_DAY);
+                    return Some(operator.holds_for(start_of_day.cmp(&day)));
                 }
                 Some((value, wanted)) => return Some(operator.holds_for(value.cmp(&wanted))),
                 // The start of a date is ordered correctly as text.

@@ -63,7 +63,12 @@ fn comparisons_and_sorting_do_not_depend_on_how_a_number_or_a_time_is_written() 
     ]);
     assert_eq!(mixed.find(r#"filter=t >= "2026-03""#, 9, 9), [0]);
     assert_eq!(mixed.find(r#"filter=n > "20""#, 9, 9), [1]);
-    assert_eq!(mixed.find(r#"filter=t = "2026-03-01""#, 9, 9), [0]);
+    for (operator, expected) in
+        [("=", &[0][..]), ("<=", &[0, 1]), (">=", &[0]), ("<", &[1]), (">", &[])]
+    {
+        let filter = format!(r#"filter=t {operator} "2026-03-01""#);
+        assert_eq!(mixed.find(&filter, 9, 9), expected, "{filter}");
+    }
     let mut percent = Formation::of(&[r#"{"n":"100%"}"#, r#"{"n":"5 %"}"#]);
     assert_eq!(percent.find(r#"filter=n < "20%""#, 9, 9), [1]);
     let mut serials = Formation::of(&[r#"{"id":"000408","a=b":1}"#, r#"{"id":"408"}"#]);
