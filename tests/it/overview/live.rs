@@ -49,6 +49,28 @@ pub(super) async fn changes_reach_those_who_may_read_them(fixture: &Fixture) {
     fixture.request("GET /watch?topics=gossip", None, 400).await;
 }
 
+pub(super) async fn an_erasure_reaches_those_who_may_read_the_content(fixture: &Fixture) {
+    let officer = text(&fixture.token("enrollment-officer", Some("depot")).await, "secret");
+    fixture.cluster.wait_equal().await;
+    let node = &fixture.cluster.nodes[0];
+    let mut tenant = Stream::open(node, &fixture.tenant, None).await;
+    let mut officer = Stream::open(node, &officer, None).await;
+    let documents = "/orgs/acme/formations/field/documents";
+    fixture.field.put("orders:1", 1);
+    tenant.change_of(documents).await;
+    assert!(!tenant.received.contains("erased"), "{}", tenant.received);
+
+    let foreign = "POST /orgs/rival/formations/depot/documents/orders:1/erase?unknown=true";
+    assert_eq!(fixture.request_as(ADMIN_TOKEN, foreign, None).await.status, 202);
+    fixture.request(&format!("POST {documents}/orders:1/erase?unknown=true"), None, 202).await;
+    let erased = json!({ "path": documents, "below": true, "erased": true });
+    tenant.until("changed", |all| all.as_array().is_some_and(|all| all.contains(&erased))).await;
+    assert!(!tenant.received.contains("rival"), "{}", tenant.received);
+    fixture.any.create("/orgs/acme/tokens", &json!({ "app_id": "depot", "label": "spare" })).await;
+    officer.change_of("/orgs/acme/formations/depot/tokens").await;
+    assert!(!officer.received.contains("erased"), "{}", officer.received);
+}
+
 pub(super) async fn a_stream_resumes_and_closes_when_its_token_is_revoked(fixture: &Fixture) {
     let node = &fixture.cluster.nodes[0];
     let token = fixture.token("org-viewer", None).await;

@@ -59,6 +59,14 @@ fn tenants_watch_list_and_search_only_their_own_data_on_any_node_even_without_a_
     }));
 }
 
+#[test]
+fn watchers_learn_of_erasures() {
+    let _exclusive = support::exclusive();
+    support::runtime().block_on(Box::pin(async {
+        live::an_erasure_reaches_those_who_may_read_the_content(&Fixture::start().await).await;
+    }));
+}
+
 impl Fixture {
     async fn start() -> Self {
         let mut cluster = Cluster::prepare(3);

@@ -30,6 +30,7 @@ pub use kinds::{Bound, Owner, Removal, RowKind};
 pub use notification::*;
 pub use owned_row::OwnedRow;
 pub use presence::*;
+pub use recovery::formation_of_erasure;
 pub use rotation::*;
 
 /// A half-open range of keys of one space: `start <= key < end`.

@@ -29,6 +29,12 @@ pub(crate) fn erased_document_of(key: &[u8]) -> Option<(OrgId, AppId, DocumentKe
         .map(|((org, app), key)| (org, app, key))
 }
 
+/// Returns the formation if a key in [`crate::Space::Cluster`], or its first three components, record an erasure.
+pub fn formation_of_erasure(key: &[u8]) -> Option<(OrgId, AppId)> {
+    let marker = kinds::ERASED_DOCUMENT.prefix(&[]).into_bytes();
+    super::formation_of(key.strip_prefix(marker.as_slice())?)
+}
+
 /// Returns the key of a formation's [`crate::record::Uptime`] in [`crate::Space::Peer`].
 pub(crate) fn uptime(org: &OrgId, app: &AppId) -> Vec<u8> {
     kinds::UPTIME.in_formation(org, app).into_bytes()

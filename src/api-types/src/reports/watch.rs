@@ -14,6 +14,9 @@ pub struct ChangedPath {
     /// True if the object at `path` was deleted; otherwise absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deleted: bool,
+    /// True if a document was erased, so a client must drop the content that it has read; otherwise absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub erased: bool,
     /// The new revision of an organization, formation or sink.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,

@@ -2,7 +2,7 @@
 
 use peat_gateway_cluster::Touched;
 use peat_gateway_state::codec::take_text;
-use peat_gateway_state::{ReadError, Reader, Space};
+use peat_gateway_state::{ReadError, Reader, Space, keys};
 
 use super::ChangedPath;
 use super::records;
@@ -118,6 +118,11 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
         Space::Document => {
             (Owner::Formation, &[("~/documents*", ReadDocument), ("~/collections", ReadDocument)])
         }
+        // Of this space's rows, only the records of erasures are reported.
+        Space::Cluster => (
+            Owner::Formation,
+            &[("~/documents*", ReadDocument), ("^/journal", ReadJournal), ("^/sinks*", ReadSink)],
+        ),
         Space::Sink => (
             Owner::Sink,
             &[
@@ -163,6 +168,8 @@ pub(super) fn key_depth(space: Space) -> Option<usize> {
     paths_of(space).map(|(owner, _)| match owner {
         // A token's key doesn't include its formation, so the token itself is looked up.
         _ if space == Space::EnrollmentToken => 2,
+        // A marker precedes the formation.
+        _ if space == Space::Cluster => 3,
         Owner::Cluster => 0,
         Owner::Organization => 1,
         Owner::Formation | Owner::Sink => 2,
@@ -176,8 +183,15 @@ pub(super) fn notices(
     now: &dyn Reader,
 ) -> Result<Vec<Notice>, ReadError> {
     let mut notices = Vec::new();
-    for (&space, keys) in touched {
-        for key in keys {
+    for (&space, prefixes) in touched {
+        if space == Space::Cluster {
+            let erasure = ChangedPath { erased: true, ..ChangedPath::default() };
+            for (org, app) in prefixes.iter().filter_map(|key| keys::formation_of_erasure(key)) {
+                add(&mut notices, space, org.as_str(), app.as_str(), &erasure);
+            }
+            continue;
+        }
+        for key in prefixes {
             let Some(details) = records::compare(space, key, before, now)? else { continue };
             let (org, rest) = take_text(key).unwrap_or_default();
             let (id, _) = take_text(rest).unwrap_or_default();
@@ -210,7 +224,12 @@ fn add(notices: &mut Vec<Notice>, space: Space, org: &str, id: &str, details: &C
         let path = pattern.trim_end_matches('*').replace('~', &own).replace('^', &organization);
         let change = match pattern {
             "~" => ChangedPath { path, ..details.clone() },
-            _ => ChangedPath { path, below: pattern.ends_with('*'), ..ChangedPath::default() },
+            _ => ChangedPath {
+                path,
+                below: pattern.ends_with('*'),
+                erased: details.erased,
+                ..ChangedPath::default()
+            },
         };
         notices.push(Notice { change, operation, owner, org: org.to_owned(), id: id.to_owned() });
     }

@@ -121,7 +121,8 @@ impl Watcher {
             .filter(|notice| self.scope.is_visible(&caller, notice.operation, notice.resource()))
             .map(|notice| &notice.change)
             .filter(|&change| {
-                change.deleted || named.insert((&change.path, change.revision, change.below))
+                let identity = (&change.path, change.revision, change.below, change.erased);
+                change.deleted || named.insert(identity)
             })
             .cloned()
             .collect()
