@@ -16,6 +16,10 @@ export default [
   {
     files: ['src/**/*.ts', 'src/**/*.svelte'],
     rules: {
+      'no-restricted-globals': [
+        'error',
+        { name: 'fetch', message: 'Use request() from lib/api/request.ts.' },
+      ],
       'no-restricted-syntax': [
         'error',
         ...[

@@ -28,6 +28,12 @@ test('documents with coordinates move on the map, and their versions can be comp
   await expect(markers).toHaveText([/^\s*ships:tug \d+ s/, /^\s*Ferry \d+ s/]);
   expect(await isFerryNorth()).toBe(false);
   await inspect(user, 'map');
+  await page.setViewportSize({ width: 390, height: 700 });
+  const onPhone = (await page.getByRole('application').boundingBox())!;
+  expect(onPhone.y, 'on a phone, the map starts in the upper half').toBeLessThan(350);
+  await user.click('More filters');
+  await expect(user.field('Key prefix')).toBeVisible();
+  await page.setViewportSize({ width: 1280, height: 800 });
 
   ferry(63.4, { knots: 12 });
   await expect(user.row('ships:ferry')).toContainText('63.40000');
@@ -146,8 +152,11 @@ test('a link centers a unit with its values beside the map, also at the antimeri
   await markerOf('Kite').click({ force: true });
   await expect(valueOf('callsign')).toHaveText('Kite');
   expect(await isCentered('Kite'), 'a click on the map leaves it in place').toBe(false);
+  await page.reload();
+  await expect(markerOf('Hawk')).toBeInViewport();
+  expect(await isCentered('Kite'), "a link shows the sender's view").toBe(false);
   await user.click('Zoom out');
-  await page.waitForURL(/view=/);
+  await page.waitForURL(/view=-?\d/);
   await user.click(user.link('units:hawk'));
   await expect.poll(() => isCentered('Hawk')).toBe(true);
   await stop();

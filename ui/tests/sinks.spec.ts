@@ -149,13 +149,13 @@ test('a webhook gets Basic authentication and redacted fields, and shows warning
     User: 'peat',
     Password: PASSWORD,
     'Dropped fields': 'owner.email, notes',
-    'Hashed fields': 'owner.name',
+    'Hashed fields': 'owner.passport',
   });
   await user.submit();
   const sink = user.page.url().split('/_')[1];
   expect(await site.api('GET', sink)).toMatchObject({
     payload: 'state',
-    redact: { drop: ['owner.email', 'notes'], hash: ['owner.name'] },
+    redact: { drop: ['owner.email', 'notes'], hash: ['owner.passport'] },
   });
   expect((await site.api('GET', `${sink}/credentials`)).fields).toEqual([
     'hash_key',

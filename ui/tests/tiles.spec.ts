@@ -5,6 +5,7 @@ import type { Cluster } from './support/cluster';
 import { colorAt, deviceIn, viewOf } from './support/map';
 import { expect, test } from './support/test';
 import { archiveOf, westernHalf } from './support/tiles';
+import { User } from './support/user';
 
 const [RED, BLUE] = ['#ff0000', '#0000ff'];
 const [LAND, SEA, DARK_LAND, DARK_SEA] = ['#ffffff', '#d5e5f7', '#23282e', '#121f33'];
@@ -58,6 +59,9 @@ test("the map opens on a server's tiles, enlarges its last zoom, and says when t
   await page.reload();
   await expect(page.getByText('Tiles failed to load')).toBeVisible();
   expect(await colors()).toEqual([LAND, LAND]);
+  isUp = true;
+  await expect.poll(colors).toEqual([RED, BLUE]);
+  await expect(page.getByText('Tiles failed to load')).toBeHidden();
 });
 
 test('the map draws the raster or vector tiles of an archive, also beyond its last zoom', async ({
@@ -101,4 +105,39 @@ test('the map draws the raster or vector tiles of an archive, also beyond its la
   await page.reload();
   await user.sees('Failed to read the tile archive');
   expect(await colors()).toEqual([LAND, LAND]);
+});
+
+// Without the `user` fixture, because the library logs each tile that fails.
+test('a regional archive leaves the outlines around it, draws its first zoom, and returns after a cut', async ({
+  spare,
+  page,
+  context,
+}) => {
+  const file = `${spare.directory}/region.pmtiles`;
+  const metadata = { vector_layers: [{ id: 'water' }] };
+  function install(tile: typeof TILE, bounds: number[]) {
+    writeFileSync(
+      `${file}.new`,
+      archiveOf(TileType.Mvt, { ...tile, bytes: westernHalf('water') }, metadata, bounds),
+    );
+    renameSync(`${file}.new`, file);
+  }
+  // This quarter of the world has no sea in the Pacific, and its bounds are a small area there.
+  install({ z: 1, x: 1, y: 0 }, [149.9, 19.9, 150.1, 20.1]);
+  const path = await mapIn(spare, { PEAT_UI_TILE_URL: pathToFileURL(file).href });
+  const user = new User(page);
+  await user.enter(spare, `${path}?view=20,150,10`);
+  await expect.poll(() => colorAt(page, 0)).toBe(LAND);
+  await expect(page.locator('.leaflet-tile:not(.leaflet-tile-loaded)')).toHaveCount(0);
+  expect([await colorAt(page, -200), await colorAt(page, 200)]).toEqual([SEA, SEA]);
+
+  install(TILE, [13, 52, 14, 53]);
+  await page.goto(`${spare.url}/_${path}?view=${CENTER.lat},${CENTER.lon},${TILE.z - 1}`);
+  await page.locator('.leaflet-tile-loaded').first().waitFor();
+  await context.setOffline(true);
+  await user.click('Zoom in');
+  await user.sees('Tiles failed to load');
+  await context.setOffline(false);
+  await expect.poll(() => colorAt(page, -80)).toBe(SEA);
+  await expect(page.getByText('Tiles failed to load')).toBeHidden();
 });

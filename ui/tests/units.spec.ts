@@ -141,7 +141,11 @@ test.describe('in UTC+9, with a 12-hour locale', () => {
   const inTokyo = (minutes: number) =>
     new Date(Date.now() + (9 * 60 + minutes) * 60_000).toISOString().slice(0, 16).replace('T', ' ');
 
-  test("a time in a filter means what the page's other times mean", async ({ user, spare, page }) => {
+  test("a time in a filter means what the page's other times mean, also in another zone", async ({
+    user,
+    spare,
+    page,
+  }) => {
     await fleetWithHawk(spare);
     const filter = `@modified > "${inTokyo(-30)}" and callsign pr`;
     await user.enter(spare, `${FIELD}/query?filter=callsign+%3D+%22none%22`);
@@ -151,9 +155,16 @@ test.describe('in UTC+9, with a 12-hour locale', () => {
     await expect(user.row('units:drone-1')).toBeVisible();
     expect(await download(page, 'Export CSV')).toContain('units:drone-1');
     await user.click('UTC+9');
-    await user.sees('No matches.');
+    await page.reload();
+    await expect(user.row('units:drone-1')).toBeVisible();
+
     await user.click('UTC');
-    await page.goto(`${spare.url}/_${FIELD}/map?${new URLSearchParams({ filter })}`);
+    await page.goto(`${spare.url}/_${FIELD}/map?filter=callsign+%3D+%22none%22`);
+    await user.fill('Filter', filter);
+    await user.field('Filter').press('Enter');
+    await user.sees('1 document on the map');
+    await user.click('UTC+9');
+    await page.reload();
     await user.sees('1 document on the map');
   });
 

@@ -24,6 +24,8 @@ export const preferences = {
   singleKeys: new Preference('single-keys', 'on'),
   chartRange: new Preference('chart-range', '24 h'),
   organization: new Preference('organization', ''),
+  /** The organization whose provider was last used to sign in. */
+  signInOrganization: new Preference('sign-in-organization', ''),
   formation: new Preference('formation', ''),
 };
 

@@ -1,9 +1,9 @@
 import { BINARY, type Cluster, end } from './cluster';
 
-/** Bootstraps one node with the formation acme/field, from which webhooks on this machine can be reached. */
-export async function foundFleet(cluster: Cluster, settings = {}) {
+/** Bootstraps a cluster with the formation acme/field, from which webhooks on this machine can be reached. */
+export async function foundFleet(cluster: Cluster, settings = {}, size = 1) {
   cluster.settings = { PEAT_WEBHOOK_ALLOW_PRIVATE: 'true', ...settings };
-  await cluster.found(1);
+  await cluster.found(size);
   await cluster.api('POST', '/orgs', { org_id: 'acme', display_name: 'Acme Rescue' });
   await cluster.api('POST', '/orgs/acme/formations', { app_id: 'field' });
 }

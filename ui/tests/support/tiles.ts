@@ -19,8 +19,13 @@ function varint(value: number): number[] {
   return value < 128 ? [value] : [(value % 128) + 128, ...varint(Math.floor(value / 128))];
 }
 
-/** Returns an archive whose only tile is also its last zoom. */
-export function archiveOf(type: TileType, { z, x, y, bytes }: Tile, metadata: object): Buffer {
+/** Returns an archive with one tile. `bounds` are its west, south, east and north, in degrees. */
+export function archiveOf(
+  type: TileType,
+  { z, x, y, bytes }: Tile,
+  metadata: object,
+  bounds: number[] = [],
+): Buffer {
   const tile = gzipSync(bytes);
   // The number of entries, and then the entry's ID, run length, length and offset plus one.
   const directory = Buffer.from([1, zxyToTileId(z, x, y), 1, tile.length, 1].flatMap(varint));
@@ -34,6 +39,7 @@ export function archiveOf(type: TileType, { z, x, y, bytes }: Tile, metadata: ob
     offset += length;
   }
   header.set([GZIP, GZIP, type, z, z], 97);
+  for (const [index, degrees] of bounds.entries()) header.writeInt32LE(degrees * 1e7, 102 + index * 4);
   return Buffer.concat([header, ...sections]);
 }
 

@@ -1,34 +1,38 @@
 import { expect, test } from 'vitest';
-import { withUtcTimes } from '#lib/documents/filter-times.ts';
+import { withZones } from '#lib/documents/filter-times.ts';
 import { preferences } from '#lib/preferences.svelte.ts';
 import { fromTimeInput } from '#lib/text/time.ts';
 
-const SHORT_DAY = '(@modified >= "2026-03-28T23:00:00.000Z" and @modified < "2026-03-29T22:00:00.000Z")';
+const SHORT_DAY = '(@modified >= "2026-03-29 00:00:00+01:00" and @modified < "2026-03-30 00:00:00+02:00")';
 
 test.each([
-  ['@modified > "2026-07-01 14:30"', '@modified > "2026-07-01T12:30:00.000Z"'],
-  ['fix.at<="2026/01/01T14:30:05"', 'fix.at<="2026-01-01T13:30:05.000Z"'],
-  ['a[seen GE "2026-07-01 14:30"] or b pr', 'a[seen GE "2026-07-01T12:30:00.000Z"] or b pr'],
-  ['@modified lt "2026-07-01"', '@modified lt "2026-06-30T22:00:00.000Z"'],
+  ['@modified > "2026-07-01 14:30"', '@modified > "2026-07-01 14:30:00+02:00"'],
+  ['@device_time<="2026/01/01T14:30:05.25"', '@device_time<="2026-01-01 14:30:05.250+01:00"'],
+  ['@modified lt "2026-07-01"', '@modified < "2026-07-01 00:00:00+02:00"'],
+  ['@modified <= "2026-07-01"', '@modified < "2026-07-02 00:00:00+02:00"'],
+  ['@modified GT "2026-07-01" or b pr', '@modified >= "2026-07-02 00:00:00+02:00" or b pr'],
+  ['@modified >= "2026-07-01"', '@modified >= "2026-07-01 00:00:00+02:00"'],
   ['@modified = "2026-03-29"', SHORT_DAY],
   ['@modified != "2026-03-29"', `not ${SHORT_DAY}`],
-  ['seen > "2026-07-01 14:30 UTC"', 'seen > "2026-07-01T14:30:00.000Z"'],
-  ['seen > "2026-07-01T14:30+09:00"', 'seen > "2026-07-01T05:30:00.000Z"'],
-])('in Berlin, the filter %s is sent as %s', (typed, sent) => {
+])('in Berlin, the filter %s becomes %s, which no other zone changes', (typed, pinned) => {
   preferences.zone.value = 'local';
-  expect(withUtcTimes(typed)).toBe(sent);
+  expect(withZones(typed)).toBe(pinned);
+  preferences.zone.value = 'utc';
+  expect(withZones(pinned)).toBe(pinned);
 });
 
 test.each([
   'due = "2026-07-01"',
+  'seen = "2026-07-01 14:30"',
+  '@modified > "2026-07-01 14:30 UTC"',
   'opens = "14:30"',
   'note sw "2026-07-01 14:30"',
   'note co "a = \\"2026-07-01 14:30\\""',
   '@modified > "2026-02-30 10:00"',
   '@modified > "2026-07-01 14:30',
-])('the filter %s is sent as it is', (filter) => {
+])('the filter %s stays as it is', (filter) => {
   preferences.zone.value = 'local';
-  expect(withUtcTimes(filter)).toBe(filter);
+  expect(withZones(filter)).toBe(filter);
 });
 
 test('a time field takes a date, a 24-hour time or both, and nothing else', () => {

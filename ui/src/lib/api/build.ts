@@ -1,6 +1,6 @@
 // After an upgrade, an open page is older than the UI that the nodes serve.
 
-import { PAGES } from '#lib/root.ts';
+import { request } from '#lib/api/request.ts';
 
 /** Number of responses that must all report a different UI, since a load balancer spreads them over nodes. */
 const SAMPLES = 5;
@@ -9,7 +9,7 @@ let own: Promise<string | undefined> | undefined;
 let outdated = false;
 
 async function servedTag(): Promise<string | undefined> {
-  const response = await fetch(`${PAGES}/`, { method: 'HEAD', cache: 'no-store' }).catch(() => undefined);
+  const response = await request('/_/', { method: 'HEAD' }).catch(() => undefined);
   return response?.headers.get('etag') ?? undefined;
 }
 

@@ -70,6 +70,12 @@ export class Resource<T> {
     this.#notify?.();
   }
 
+  /** Drops the response from memory. */
+  forget(): void {
+    this.#reply = undefined;
+    resources.delete(this.url);
+  }
+
   /** Schedules a refresh. */
   invalidate() {
     this.#timer ??= setTimeout(
@@ -88,7 +94,7 @@ export class Resource<T> {
     return this.#enqueue(async () => {
       this.#queued = false;
       this.#askedAt = Date.now();
-      return this.#extend(await getReply<T>(this.url, true), this.#pages - 1);
+      return this.#extend(await getReply<T>(this.url), this.#pages - 1);
     });
   }
 
@@ -99,7 +105,7 @@ export class Resource<T> {
 
   async #extend(reply: Reply<T>, pages: number): Promise<Reply<T>> {
     for (; pages > 0 && reply.next; pages--) {
-      const following = await getReply<T>(reply.next, true);
+      const following = await getReply<T>(reply.next);
       reply = { ...following, value: [reply.value, following.value].flat() as T };
     }
     return reply;
@@ -137,7 +143,12 @@ export function invalidateWhere(affected: (path: string) => boolean = () => true
     if (resource.shown && affected(resource.url.split('?')[0])) resource.invalidate();
 }
 
-/** Shows the effect of this tab's own write without waiting for the stream. */
+/** Drops every response that is not on screen. */
+export function forgetHidden(): void {
+  for (const resource of resources.values()) if (!resource.shown) resource.forget();
+}
+
+/** Reads everything on screen again, even if updates are paused or a table is frozen. */
 export async function refreshShown() {
   await Promise.all(
     [...resources.values()]

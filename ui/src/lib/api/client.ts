@@ -3,6 +3,7 @@
 
 import { FAILOVER_MS, connection } from '#lib/api/connection.svelte.ts';
 import { Problem } from '#lib/api/problem.ts';
+import { type RequestOptions, endsSession, request } from '#lib/api/request.ts';
 import {
   type AnswerOf,
   type BodyOf,
@@ -13,7 +14,6 @@ import {
   type Schemas,
   urlOf,
 } from '#lib/api/routes.ts';
-import { requestUrl } from '#lib/root.ts';
 import { parseJson } from '#lib/text/json.ts';
 
 const RETRY_DELAY_MS_MIN = 200;
@@ -42,18 +42,14 @@ export function retryDelayMs(tries: number): number {
 
 async function attempt<T>(
   url: string,
-  init: RequestInit,
+  init: RequestOptions,
 ): Promise<Reply<T> | { problem: Problem; waitMs: number }> {
   const headers = new Headers(init.headers);
   headers.set('x-peat-ui', '1');
   // Without a quorum, a node can't catch up. The cache then drops responses older than what it has.
   if (connection.index && !connection.staleSince) headers.set('x-peat-min-index', String(connection.index));
   try {
-    const response = await fetch(requestUrl(url), {
-      signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS),
-      ...init,
-      headers,
-    });
+    const response = await request(url, { timeoutMs: ANSWER_TIMEOUT_MS, ...init, headers });
     if (!response.ok)
       return {
         problem: await Problem.ofResponse(response),
@@ -79,8 +75,8 @@ async function attempt<T>(
 
 /** Returns whether to retry a rejected request: after signing in again, or on a node with a newer build. */
 async function recovers(problem: Problem, url: string, tries: number): Promise<boolean> {
-  if (problem.status === 401 && connection.signInAgain && !url.startsWith('/session')) {
-    await connection.signInAgain();
+  if (endsSession(url, problem.status)) {
+    await connection.signedIn();
     return true;
   }
   return problem.needsUpgrade && tries < READ_TRIES_MAX;
@@ -89,9 +85,7 @@ async function recovers(problem: Problem, url: string, tries: number): Promise<b
 let quorumCheck: Promise<void> | undefined;
 
 async function checkQuorum() {
-  const health: Partial<Schemas['HealthView']> = await fetch(requestUrl('/health'), {
-    signal: AbortSignal.timeout(FAILOVER_MS),
-  })
+  const health: Partial<Schemas['HealthView']> = await request('/health', { timeoutMs: FAILOVER_MS })
     .then((response) => response.json())
     .catch(() => ({}));
   // A node reports this only after several election timeouts. With an older build, the read times out instead.
@@ -110,16 +104,14 @@ async function unlessQuorumIsLost<T>(read: Promise<T>): Promise<T | undefined> {
 }
 
 /** Reads a URL. If no quorum confirms the read, falls back to a stale read and records when that began. */
-export async function getReply<T>(url: string, background = false): Promise<Reply<T>> {
+export async function getReply<T>(url: string, { isActivity = false } = {}): Promise<Reply<T>> {
   const began = connection.now;
   let unconfirmed = false;
   for (let tries = 1; ; tries++) {
     const target = new URL(url, location.origin);
     const stale: boolean = unconfirmed || !!connection.staleSince;
     if (stale) target.searchParams.set('consistency', 'stale');
-    const read = attempt<T>(target.pathname + target.search, {
-      headers: background ? { 'x-peat-background': '1' } : {},
-    });
+    const read = attempt<T>(target.pathname + target.search, { isActivity });
     const result: Awaited<typeof read> | undefined = await (stale ? read : unlessQuorumIsLost(read));
     if (!result) continue;
     if ('value' in result) {
@@ -132,7 +124,7 @@ export async function getReply<T>(url: string, background = false): Promise<Repl
     const optional = ['key_count', 'total'].find((name) => target.searchParams.has(name));
     if (problem.code === 'invalid_query' && optional) {
       target.searchParams.delete(optional);
-      return getReply(target.pathname + target.search, background);
+      return getReply(target.pathname + target.search, { isActivity });
     }
     if (problem.code === 'unreachable') connection.lostSince ??= began;
     if (!problem.transient || tries >= READ_TRIES_MAX) throw problem;
@@ -141,7 +133,7 @@ export async function getReply<T>(url: string, background = false): Promise<Repl
   }
 }
 
-/** Reads once, bypassing the cache. Used for secrets and for reads that the user explicitly requests. */
+/** Reads once, bypassing the cache. Used for secrets, and for reads that are too costly to repeat. */
 export async function readOnce<R extends Route<'get'>>(route: R, path: PathOf<R>, query?: QueryOf<R>) {
   return (await getReply<AnswerOf<R>>(urlOf(route, path, query))).value;
 }
@@ -152,7 +144,7 @@ export async function upload<R extends Route<'post'>>(route: R, path: PathOf<R>,
     method: 'POST',
     headers: { 'content-type': 'application/octet-stream' },
     body: file,
-    signal: null,
+    timeoutMs: undefined,
   });
   if ('problem' in result) throw result.problem;
   return result.value;

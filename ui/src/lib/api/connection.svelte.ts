@@ -1,3 +1,5 @@
+import { untrack } from 'svelte';
+
 /** A problem that is shorter than this may be a failover. */
 export const FAILOVER_MS = 3000;
 
@@ -19,11 +21,31 @@ class Connection {
   paused = $state(false);
   /** Counts this tab's writes, so that a table with a frozen order still shows their effect immediately. */
   writes = $state(0);
-  /** Resolves once the user has signed in again after a 401. */
-  signInAgain?: () => Promise<void>;
+  /** Changes when documents may have been erased. Whatever keeps content outside the cache then reads it again. */
+  erasures = $state(0);
+  /** Whether the session has ended while the page was open. */
+  ended = $state(false);
+  #awaitingSignIn: (() => void)[] = [];
 
   /** Whether the data on screen may be outdated, so that nothing may be shown as healthy. */
   uncertain = $derived(this.lasts(this.staleSince) || this.lasts(this.lostSince));
+
+  /** What has to happen before a request can succeed, if anything. */
+  get outage(): string | undefined {
+    if (this.lasts(this.lostSince)) return 'a node responds';
+    return this.lasts(this.staleSince) ? 'the cluster regains quorum' : undefined;
+  }
+
+  /** Resolves immediately, unless the session has ended. */
+  async signedIn(): Promise<void> {
+    if (untrack(() => this.ended)) await new Promise<void>((resolve) => this.#awaitingSignIn.push(resolve));
+  }
+
+  /** Releases the requests that have waited for a sign-in. */
+  resume(): void {
+    this.ended = false;
+    for (const resolve of this.#awaitingSignIn.splice(0)) resolve();
+  }
 
   saw(index: number) {
     if (index > this.index) this.index = index;

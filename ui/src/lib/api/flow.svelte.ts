@@ -8,7 +8,7 @@ async function recentFlows() {
   const all: AnswerOf<'/flow'> = [];
   let url: string | undefined = urlOf('/flow', {}, { since: Date.now() + connection.skewMs - WINDOW_MS });
   while (url) {
-    const reply: Reply<typeof all> = await getReply(url, true);
+    const reply: Reply<typeof all> = await getReply(url);
     all.push(...reply.value);
     url = reply.next;
   }

@@ -1,6 +1,5 @@
 // Request types derived from the OpenAPI document. A route is identified by its path template.
 
-import { withUtcTimes } from '#lib/documents/filter-times.ts';
 import type { components, paths } from './schema';
 
 export type Schemas = components['schemas'];
@@ -32,15 +31,10 @@ export type QueryOf<R extends keyof paths, M extends Method = 'get'> = paths[R][
 export type InOrganization = { org_id: string };
 export type InFormation = InOrganization & { app_id: string };
 
-/** The routes whose `filter` may have times. Those are converted here, so that no page can forget it. */
-const DOCUMENT_QUERY = /\{app_id\}\/query(\/export)?$/;
-
 /** Fills a route's placeholders and appends the query parameters that have a value. */
 export function urlOf(route: string, path: object = {}, query: unknown = {}): string {
   const filled = route.replace(/\{(\w+)\}/g, (_, name) => encodeURIComponent(Reflect.get(path, name)));
   const given = Object.entries(query ?? {}).filter(([, value]) => (value ?? '') !== '');
   const search = new URLSearchParams(given.map(([name, value]) => [name, String(value)]));
-  const filter = DOCUMENT_QUERY.test(route) && search.get('filter');
-  if (filter) search.set('filter', withUtcTimes(filter));
   return given.length ? `${filled}?${search}` : filled;
 }

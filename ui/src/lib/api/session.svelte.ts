@@ -5,56 +5,65 @@ import { getReply, send } from '#lib/api/client.ts';
 import { connection } from '#lib/api/connection.svelte.ts';
 import { Problem } from '#lib/api/problem.ts';
 import type { AnswerOf } from '#lib/api/routes.ts';
+import { preferences } from '#lib/preferences.svelte.ts';
 import { ROOT } from '#lib/root.ts';
 
 export type Scope = { org_id?: string | null; app_id?: string | null };
 
-/** Minimum interval between reports of session activity (clicks and key presses) to the gateway. */
-const USE_INTERVAL_MS = 60_000;
+/** Minimum interval between reports of a person's activity to the gateway. */
+const USE_INTERVAL_MS = 30_000;
+/** Assistive technology may cause only `click` and `input`. A page can cause `scroll` and `focus` by itself. */
+const INPUT_EVENTS = ['keydown', 'pointerdown', 'pointermove', 'wheel', 'click', 'input'];
 
 class Session {
-  current = $state.raw<AnswerOf<'/session'>>();
+  /** Who is signed in. It excludes what changes with every response, because every page depends on it. */
+  current = $state.raw<Omit<AnswerOf<'/session'>, 'now' | 'idle_until'>>();
+  idleUntil = $state<number | null>();
   problem = $state.raw<Problem>();
-  /** Whether the session ended while the page was open. Requests then wait for a new sign-in. */
-  ended = $state(false);
-  #waiting: (() => void)[] = [];
   #usedAt = 0;
   #tabs = new BroadcastChannel(`peat.session${ROOT}`);
 
   async start() {
-    connection.signInAgain = () => {
-      this.ended = true;
-      return new Promise((resolve) => this.#waiting.push(resolve));
-    };
     this.#tabs.onmessage = ({ data }) => (data === 'out' ? this.#forget() : this.load());
+    // In the capture phase, a component can't hide an event, as the map does.
+    for (const type of INPUT_EVENTS)
+      addEventListener(type, (event) => this.#noteInput(event), { capture: true, passive: true });
     await this.stay();
   }
 
-  async load(background = true) {
+  async load({ isActivity = false } = {}) {
     try {
-      const { value } = await getReply<AnswerOf<'/session'>>('/session', background);
+      const reply = await getReply<AnswerOf<'/session'>>('/session', { isActivity });
+      const { now, idle_until, ...current } = reply.value;
       // One user's input must not be submitted as another user.
-      if (this.current && (this.current.name !== value.name || this.current.provider !== value.provider))
+      if (this.current && (this.current.name !== current.name || this.current.provider !== current.provider))
         return this.#forget();
-      connection.skewMs = value.now - Date.now();
-      this.current = value;
+      if (JSON.stringify(current) !== JSON.stringify(this.current)) this.current = current;
+      if (current.provider?.includes(':'))
+        preferences.signInOrganization.value = current.provider.split(':')[0];
+      connection.skewMs = now - Date.now();
+      this.idleUntil = idle_until;
       this.problem = undefined;
-      this.ended = false;
-      this.#waiting.splice(0).forEach((resume) => resume());
+      connection.resume();
     } catch (error) {
       this.problem = Problem.from(error);
+      if (this.current && this.problem.status === 401) connection.ended = true;
     }
   }
 
   /** Resets the idle timeout and notifies the other tabs. */
   async stay() {
     this.#usedAt = Date.now();
-    await this.load(false);
+    await this.load({ isActivity: true });
     if (!this.problem) this.#tabs.postMessage('in');
   }
 
-  noteUse() {
-    if (this.current?.session_id && Date.now() - this.#usedAt > USE_INTERVAL_MS) void this.stay();
+  #noteInput(event: Event): void {
+    // Browsers also report a resting pointer when the page changes below it.
+    const isResting =
+      event instanceof PointerEvent && event.type === 'pointermove' && !event.movementX && !event.movementY;
+    if (!event.isTrusted || isResting || !this.current?.session_id || connection.ended) return;
+    if (Date.now() - this.#usedAt > USE_INTERVAL_MS) void this.stay();
   }
 
   async signIn(token: string, accept_notice?: string) {

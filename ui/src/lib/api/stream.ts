@@ -1,8 +1,7 @@
 import { createParser } from 'eventsource-parser';
 import { delay, retryDelayMs } from '#lib/api/client.ts';
-import { connection } from '#lib/api/connection.svelte.ts';
 import { Problem } from '#lib/api/problem.ts';
-import { requestUrl } from '#lib/root.ts';
+import { endsSession, request } from '#lib/api/request.ts';
 
 /** Idle timeout after which the stream reconnects. The gateway sends a comment every few seconds. */
 const SILENCE_MS_MAX = 20_000;
@@ -20,7 +19,7 @@ export async function followStream(
   onMessage: (message: StreamMessage) => void,
   onProblem?: (problem: Problem) => void,
 ) {
-  const headers = new Headers({ 'x-peat-background': '1', accept: 'text/event-stream' });
+  const headers = new Headers({ accept: 'text/event-stream' });
   for (let tries = 1; !stop.aborted; tries++) {
     const silence = new AbortController();
     const watchSilence = () => setTimeout(() => silence.abort(), SILENCE_MS_MAX);
@@ -33,9 +32,8 @@ export async function followStream(
       },
     });
     try {
-      const response = await fetch(requestUrl(url), {
+      const response = await request(url, {
         headers,
-        cache: 'no-store',
         signal: AbortSignal.any([stop, silence.signal]),
       });
       if (!response.ok || !response.body) throw await Problem.ofResponse(response);
@@ -47,8 +45,7 @@ export async function followStream(
       }
     } catch (error) {
       const problem = Problem.from(error);
-      if (problem.status === 401) await connection.signInAgain?.();
-      else if (!problem.transient) onProblem?.(problem);
+      if (!problem.transient && !endsSession(url, problem.status)) onProblem?.(problem);
     }
     clearTimeout(timer);
     await delay(retryDelayMs(tries));

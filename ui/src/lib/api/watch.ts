@@ -1,18 +1,21 @@
 // All tabs share one stream of change notifications. The tab that holds a Web Lock relays it to the others.
 
 import { compareUi } from '#lib/api/build.ts';
-import { invalidateWhere, read } from '#lib/api/cache.ts';
-import { getReply } from '#lib/api/client.ts';
+import { forgetHidden, invalidateWhere, read, refreshShown } from '#lib/api/cache.ts';
 import { connection } from '#lib/api/connection.svelte.ts';
 import { flow } from '#lib/api/flow.svelte.ts';
+import { request } from '#lib/api/request.ts';
+import type { Schemas } from '#lib/api/routes.ts';
 import { session } from '#lib/api/session.svelte.ts';
 import { type StreamMessage, followStream, whileVisible } from '#lib/api/stream.ts';
 import { hasMajority } from '#lib/cluster/members.ts';
-import { ROOT, requestUrl } from '#lib/root.ts';
+import { ROOT } from '#lib/root.ts';
 
 const HELLO_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 5000;
 const UI_CHECK_INTERVAL_MS = 5 * 60_000;
+/** Erasures within this time share one reload. */
+const ERASURE_BATCH_MS = 1000;
 /** Paths that are polled, because the stream doesn't report their changes. */
 const POLLED =
   /^\/(health|problems|jobs|completeness|formations|flow\/history|cluster\/(health|vitals|backups|keys))$|\/(status|attempts|forwarding|ingress|crls|move|notifiers|presence|relays|recent-events|devices|devices\/[^/]+)$/;
@@ -20,6 +23,17 @@ const POLLED =
 let clusterId: string | undefined;
 let connected = false;
 let flowIndex = 0;
+let erasureTimer: ReturnType<typeof setTimeout> | undefined;
+
+/** Replaces all content that this tab has read, because some of it was erased, or may have been. */
+function noteErasure(): void {
+  erasureTimer ??= setTimeout(() => {
+    erasureTimer = undefined;
+    connection.erasures++;
+    forgetHidden();
+    void refreshShown();
+  }, ERASURE_BATCH_MS);
+}
 
 function receive({ event, id, data }: StreamMessage) {
   if (event === 'silent') {
@@ -28,6 +42,8 @@ function receive({ event, id, data }: StreamMessage) {
   }
   const body = JSON.parse(data);
   const index = Number(id ?? 0);
+  // A new stream may not continue where the previous one ended.
+  if (event === 'reset' || (event === 'hello' && connected)) noteErasure();
   connected = true;
   connection.polling = false;
   connection.lostSince = undefined;
@@ -43,7 +59,8 @@ function receive({ event, id, data }: StreamMessage) {
     void session.load();
     invalidateWhere();
   } else if (event === 'changed') {
-    const changes: { path: string; below?: boolean }[] = body;
+    const changes: Schemas['ChangedPath'][] = body;
+    if (changes.some(({ erased }) => erased)) noteErasure();
     invalidateWhere((shown) =>
       changes.some(({ path, below }) => shown === path || (below && shown.startsWith(`${path}/`))),
     );
@@ -59,6 +76,7 @@ function receive({ event, id, data }: StreamMessage) {
 async function lead(stop: AbortSignal, channel?: BroadcastChannel) {
   let heardAt = Date.now();
   const publish = (message: StreamMessage) => {
+    if (stop.aborted) return;
     channel?.postMessage(message);
     receive(message);
   };
@@ -81,10 +99,7 @@ let probing = false;
 async function probeMajority() {
   if (probing) return;
   probing = true;
-  const response = await fetch(requestUrl('/orgs?limit=1'), {
-    headers: { 'x-peat-background': '1' },
-    signal: AbortSignal.timeout(2 * POLL_INTERVAL_MS),
-  }).catch(() => undefined);
+  const response = await request('/orgs?limit=1', { timeoutMs: 2 * POLL_INTERVAL_MS }).catch(() => undefined);
   probing = false;
   if (!response || response.status >= 500) return;
   connection.staleSince = undefined;
@@ -110,14 +125,18 @@ export function startWatching(): () => void {
     }, 1000),
     setInterval(() => {
       invalidateWhere((path) => connection.polling || POLLED.test(path));
-      if (connection.polling) void flow.load();
-      // Only the cluster's status would tell an idle page that the quorum is lost. A consistent read does too.
-      if (!session.may('cluster:read')) getReply('/session', true).catch(() => undefined);
+      if (connection.polling) {
+        void flow.load();
+        // Without the stream, an erasure would go unnoticed.
+        forgetHidden();
+      }
+      // This finds a changed idle timeout. As a consistent read, it also tells an idle page that the quorum is lost.
+      void session.load();
     }, POLL_INTERVAL_MS),
   ];
   return () => {
     stop.abort();
-    channel.onmessage = null;
+    channel.close();
     timers.forEach(clearInterval);
   };
 }

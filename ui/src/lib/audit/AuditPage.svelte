@@ -3,8 +3,9 @@
   import AuditLog from '#lib/audit/AuditLog.svelte';
   import Retention from '#lib/audit/Retention.svelte';
   import { forwardChain, signChain, stopForwarding, verifyChain } from '#lib/audit/acts.ts';
-  import { actionPhrase, exportUrl, readChain, readForwarding, readMatches } from '#lib/audit/log.ts';
+  import { actionPhrase, exportPath, readChain, readForwarding, readMatches } from '#lib/audit/log.ts';
   import Jobs from '#lib/cluster/Jobs.svelte';
+  import Export from '#lib/components/Export.svelte';
   import Filter from '#lib/components/Filter.svelte';
   import Notice from '#lib/components/Notice.svelte';
   import Time from '#lib/components/Time.svelte';
@@ -34,8 +35,8 @@
 <div class="row">
   <h2 class="grow">Audit log</h2>
   {#if org_id}<a class="button" href={to`/orgs/${org_id}/audit/refused-devices`}>Rejected devices</a>{/if}
-  <a class="button" href={exportUrl(org_id, query, 'csv')} download>Export CSV</a>
-  <a class="button" href={exportUrl(org_id, query, 'jsonl')} download>Export JSON</a>
+  <Export path={exportPath(org_id, query, 'csv')}>Export CSV</Export>
+  <Export path={exportPath(org_id, query, 'jsonl')}>Export JSON</Export>
   {#if chain}<ActButton act={verifyChain(org_id, chain.last)} />{/if}
 </div>
 <Jobs kind="verify" title="Full log verification" {org_id} />

@@ -3,7 +3,6 @@
 import { read } from '#lib/api/cache.ts';
 import { readOnce } from '#lib/api/client.ts';
 import { type QueryOf, urlOf } from '#lib/api/routes.ts';
-import { requestUrl } from '#lib/root.ts';
 import { inWords } from '#lib/text/names.ts';
 
 export type AuditQuery = NonNullable<QueryOf<'/orgs/{org_id}/audit'>>;
@@ -79,7 +78,7 @@ export function fetchEntry(org_id: string | undefined, number: number) {
     : readOnce('/cluster/audit/entries/{number}', { number });
 }
 
-export function exportUrl(org_id: string | undefined, query: AuditQuery, format: string): string {
+export function exportPath(org_id: string | undefined, query: AuditQuery, format: string): string {
   const route = org_id ? '/orgs/{org_id}/audit/export' : '/cluster/audit/export';
-  return requestUrl(urlOf(route, { org_id }, { ...query, format }));
+  return urlOf(route, { org_id }, { ...query, format });
 }

@@ -1,7 +1,7 @@
 import { to } from '#lib/address.ts';
 import { readOnce, send } from '#lib/api/client.ts';
 import type { Schemas } from '#lib/api/routes.ts';
-import { type ClusterStatus, type Member, memberTone, membersByName } from '#lib/cluster/members.ts';
+import { type ClusterStatus, type Member, memberState, membersByName } from '#lib/cluster/members.ts';
 import type { Act } from '#lib/forms/acts.svelte.ts';
 import { type Choice, Entered, REASON } from '#lib/forms/fields.ts';
 import { changedFields } from '#lib/forms/merge.ts';
@@ -115,7 +115,7 @@ export function transferLeadership(cluster: ClusterStatus, node: Member): Act {
   // Naming the successor keeps a retried request from transferring leadership back.
   const successor = leads
     ? cluster.nodes
-        .filter((other) => other !== node && other.voter && memberTone(other) === 'well')
+        .filter((other) => other !== node && other.voter && memberState(cluster, other).tone === 'well')
         .sort((one, other) => (one.lag ?? 0) - (other.lag ?? 0))
         .at(0)
     : node;

@@ -37,8 +37,15 @@ export function membersByName({ nodes }: ClusterStatus): Member[] {
   return nodes.toSorted((one, other) => compareNames(one.name, other.name));
 }
 
-export function memberTone({ reachable, alarms, role }: Member): Tone {
-  return !reachable || alarms.length ? 'bad' : role === 'candidate' || connection.uncertain ? 'warn' : 'well';
+/** Returns the label of a node's state. A leader keeps its role for a while after it has lost its quorum. */
+export function memberState(
+  cluster: ClusterStatus,
+  { reachable, alarms, role }: Member,
+): { tone: Tone; text: string } {
+  if (connection.lasts(connection.lostSince)) return { tone: 'off', text: 'unknown' };
+  const text = reachable && !hasMajority(cluster) ? 'no quorum' : role;
+  if (!reachable || alarms.length) return { tone: 'bad', text };
+  return { tone: role === 'candidate' || connection.uncertain ? 'warn' : 'well', text };
 }
 
 const VERDICTS: Record<string, string> = {

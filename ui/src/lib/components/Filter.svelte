@@ -15,8 +15,18 @@
     placeholder?: string;
     /** Applies on Enter or on leaving the field, because half-typed text is invalid. A time always does. */
     onEnter?: boolean;
+    /** Converts what was typed to the parameter's value. */
+    convert?: (text: string) => string;
   }
-  let { name, label, choices, time = false, placeholder, onEnter = false }: Props = $props();
+  let {
+    name,
+    label,
+    choices,
+    time = false,
+    placeholder,
+    onEnter = false,
+    convert = (text) => text,
+  }: Props = $props();
   let typing = $state<string>();
   let error = $state<string>();
   const waits = $derived(onEnter || time);
@@ -27,7 +37,7 @@
     if (text === undefined) return;
     error = time ? timeError(text) : undefined;
     if (error) return;
-    await setParams({ [name]: time ? fromTimeInput(text) || '' : text, open: '' });
+    await setParams({ [name]: time ? fromTimeInput(text) || '' : convert(text), open: '' });
     if (typing === text) typing = undefined;
   }
 

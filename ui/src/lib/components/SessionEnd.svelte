@@ -6,7 +6,7 @@
   import { clockTime } from '#lib/text/time.ts';
 
   const WARNING_MS = 120_000;
-  const idleUntil = $derived(session.current?.idle_until ?? Infinity);
+  const idleUntil = $derived(session.idleUntil ?? Infinity);
   const expiresAt = $derived(session.current?.expires_at ?? Infinity);
 </script>
 

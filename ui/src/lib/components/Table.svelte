@@ -73,7 +73,10 @@
   let releases = $state(0);
   let previous: { rows?: Row[]; entries: { id: string; row: Row }[]; epoch?: string } = { entries: [] };
 
+  let knownErasures = connection.erasures;
   const view = $derived.by(() => {
+    if (knownErasures !== connection.erasures) previous = { entries: [] };
+    knownErasures = connection.erasures;
     // Keep showing the previous rows while a new filter loads.
     const fresh = rows ?? source?.data ?? (source?.problem ? undefined : previous.rows);
     const byKey = new Map(fresh?.map((row) => [String(key(row)), row]));

@@ -5,13 +5,16 @@
   import { listQuery } from '#lib/api/listing.ts';
   import { type InFormation, urlOf } from '#lib/api/routes.ts';
   import { session } from '#lib/api/session.svelte.ts';
+  import Export from '#lib/components/Export.svelte';
   import Filter from '#lib/components/Filter.svelte';
   import Name from '#lib/components/Name.svelte';
   import Notice from '#lib/components/Notice.svelte';
   import State from '#lib/components/State.svelte';
   import Table from '#lib/components/Table.svelte';
   import Time from '#lib/components/Time.svelte';
+  import { ifCurrent } from '#lib/components/tone.ts';
   import Labels from '#lib/devices/Labels.svelte';
+  import LastContact from '#lib/devices/LastContact.svelte';
   import { SELECTOR_EXAMPLE } from '#lib/devices/labels.ts';
   import {
     type Device,
@@ -29,7 +32,6 @@
   import { coordinates, latestValues, readWithUnits, unitOnMap } from '#lib/devices/units.ts';
   import ClockFault from '#lib/documents/ClockFault.svelte';
   import ActButton from '#lib/forms/ActButton.svelte';
-  import { requestUrl } from '#lib/root.ts';
   import { inWords } from '#lib/text/names.ts';
   import { TIME_UNITS, amount, exactQuantity } from '#lib/text/units.ts';
 
@@ -56,7 +58,7 @@
   const hasUnits = $derived((hadUnits ||= !!source.data?.some(({ unit }) => unit)));
   let hadLabels = false;
   const hasLabels = $derived(!brief && (hadLabels ||= !!source.data?.some(({ labels }) => labels)));
-  const exportUrl = $derived(
+  const exportPath = $derived(
     urlOf('/orgs/{org_id}/formations/{app_id}/device-export', formation, {
       ...pickParams('q', 'filter', 'selector', 'sort'),
       units: (session.may('document:read', formation) && !unitProblem) || undefined,
@@ -108,7 +110,7 @@
     {#if session.may('certificate:read', formation)}
       <Filter name="selector" label="Selector" placeholder="{SELECTOR_EXAMPLE}, then Enter" onEnter />
     {/if}
-    <a class="button" href={requestUrl(exportUrl)} download>Export CSV</a>{/snippet}
+    <Export path={exportPath}>Export CSV</Export>{/snippet}
   {#snippet cells(device)}
     {const unit = $derived(device.unit)}
     {const relay = $derived(relayOf(device))}
@@ -127,7 +129,7 @@
       {/if}
     </td>
     <td>
-      {#if isConnected}now{:else}<Time at={device.last_contact} only="age" />{/if}
+      <LastContact {isConnected} at={device.last_contact} only="age" />
     </td>
     {#if hasLabels}<td class="labels"><Labels {formation} labels={device.labels ?? {}} /></td>{/if}
     {#if hasUnits}
@@ -153,7 +155,9 @@
       {#if relay}<a href={devicePage(formation, relay.endpoint_id)}><Name text={deviceName(relay)} /></a>{/if}
     </td>
     <td>
-      {isConnected && typeof device.round_trip_ms === 'number' ? `${amount(device.round_trip_ms)} ms` : ''}
+      {ifCurrent(isConnected) && typeof device.round_trip_ms === 'number'
+        ? `${amount(device.round_trip_ms)} ms`
+        : ''}
     </td>
     <td>{device.outstanding ? amount(device.outstanding) : ''}</td>
     {#if !brief}

@@ -5,6 +5,7 @@
   import Name from '#lib/components/Name.svelte';
   import Table from '#lib/components/Table.svelte';
   import Time from '#lib/components/Time.svelte';
+  import LastContact from '#lib/devices/LastContact.svelte';
   import { type Device, unlinkKey } from '#lib/devices/presence.ts';
   import ActButton from '#lib/forms/ActButton.svelte';
   import { amount } from '#lib/text/units.ts';
@@ -29,7 +30,7 @@
       {#if key.changed_at}<Time at={key.changed_at} only="age" />{/if}
     </td>
     <td>
-      {#if key.connected}now{:else}<Time at={key.last_seen} only="age" />{/if}
+      <LastContact isConnected={key.connected} at={key.last_seen} only="age" />
     </td>
     <td>{amount(key.undelivered)}</td>
     <td>

@@ -3,6 +3,7 @@
   import { SvelteSet } from 'svelte/reactivity';
   import { read } from '#lib/api/cache.ts';
   import type { InFormation } from '#lib/api/routes.ts';
+  import Current from '#lib/components/Current.svelte';
   import Empty from '#lib/components/Empty.svelte';
   import Icon from '#lib/components/Icon.svelte';
   import Loaded from '#lib/components/Loaded.svelte';
@@ -61,40 +62,42 @@
   title="Paths to the gateway"
   about="As far as we know: a device counts as relayed if a document whose key names it arrived from another device. There may be more hops."
 >
-  <Loaded {source}>
-    {#snippet children(devices)}
-      <Loaded source={read('/orgs/{org_id}/formations/{app_id}/relays', formation)}>
-        {#snippet children(relays)}
-          {const { direct, relayed, unreached } = $derived(pathsOf(devices, relays))}
-          {#if direct.length || relayed.length || unreached.length}
-            <div class="panel">
-              <strong class="chip"><Icon name="cluster" />Gateway</strong>
-              <ul>
-                {#if direct.length}<li>{@render group('direct', 'Connected directly', direct)}</li>{/if}
-                {#each expanded.has('relays') ? relayed : relayed.slice(0, RELAYS_MAX) as { via, relay, devices } (via)}
-                  {const name = $derived(relay ? deviceName(relay) : shortId(via))}
-                  <li class={{ broken: !relay || !hasConnection(relay) }}>
-                    {#if relay}{@render chip(relay)}{:else}<span class="chip">{name}</span>{/if}
-                    <ul><li>{@render group(via, 'Through this relay', devices)}</li></ul>
-                  </li>
-                {/each}
-                {#if relayed.length > RELAYS_MAX}
-                  <li>{@render toggle('relays', counted(relayed.length - RELAYS_MAX, 'more relay'))}</li>
-                {/if}
-                {#if unreached.length}
-                  <li class="broken">
-                    {@render group('unreached', 'Not connected, and no known relay', unreached)}
-                  </li>
-                {/if}
-              </ul>
-            </div>
-          {:else}
-            <Empty text="No device has been in contact, other than retired ones." />
-          {/if}
-        {/snippet}
-      </Loaded>
-    {/snippet}
-  </Loaded>
+  <Current>
+    <Loaded {source}>
+      {#snippet children(devices)}
+        <Loaded source={read('/orgs/{org_id}/formations/{app_id}/relays', formation)}>
+          {#snippet children(relays)}
+            {const { direct, relayed, unreached } = $derived(pathsOf(devices, relays))}
+            {#if direct.length || relayed.length || unreached.length}
+              <div class="panel">
+                <strong class="chip"><Icon name="cluster" />Gateway</strong>
+                <ul>
+                  {#if direct.length}<li>{@render group('direct', 'Connected directly', direct)}</li>{/if}
+                  {#each expanded.has('relays') ? relayed : relayed.slice(0, RELAYS_MAX) as { via, relay, devices } (via)}
+                    {const name = $derived(relay ? deviceName(relay) : shortId(via))}
+                    <li class={{ broken: !relay || !hasConnection(relay) }}>
+                      {#if relay}{@render chip(relay)}{:else}<span class="chip">{name}</span>{/if}
+                      <ul><li>{@render group(via, 'Through this relay', devices)}</li></ul>
+                    </li>
+                  {/each}
+                  {#if relayed.length > RELAYS_MAX}
+                    <li>{@render toggle('relays', counted(relayed.length - RELAYS_MAX, 'more relay'))}</li>
+                  {/if}
+                  {#if unreached.length}
+                    <li class="broken">
+                      {@render group('unreached', 'Not connected, and no known relay', unreached)}
+                    </li>
+                  {/if}
+                </ul>
+              </div>
+            {:else}
+              <Empty text="No device has been in contact, other than retired ones." />
+            {/if}
+          {/snippet}
+        </Loaded>
+      {/snippet}
+    </Loaded>
+  </Current>
   {#if source.hasMore}
     <p class="quiet">
       Only the first {amount(source.data?.length ?? 0)} devices are drawn.

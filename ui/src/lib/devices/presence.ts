@@ -69,11 +69,13 @@ export function presenceReason({ reason }: Pick<Device, 'reason'>): string {
 /** Counts the devices, such as `12 devices, 9 connected, 1 silent`. The rest are relayed or disconnected. */
 export function presenceSummary(presence: Schemas['FormationPresence']): string {
   const states = [...STATES, 'muted' as const].filter((state) => presence[state]);
+  const total = counted(
+    sumOf(states, (state) => presence[state] ?? 0),
+    'device',
+  );
+  if (connection.uncertain) return total;
   return [
-    counted(
-      sumOf(states, (state) => presence[state] ?? 0),
-      'device',
-    ),
+    total,
     ...states
       .filter((state) => state !== 'disconnected')
       .map((state) => `${amount(presence[state] ?? 0)} ${inWords(state)}`),

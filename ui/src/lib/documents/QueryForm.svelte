@@ -3,6 +3,7 @@
   import { numberParam, pickParams, setParams } from '#lib/address.ts';
   import { read } from '#lib/api/cache.ts';
   import type { InFormation } from '#lib/api/routes.ts';
+  import { withZones } from '#lib/documents/filter-times.ts';
   import Field from '#lib/forms/Field.svelte';
   import { type FieldSpec, type Values, timeError } from '#lib/forms/fields.ts';
   import { fromTimeInput, toTimeInput, zoneName } from '#lib/text/time.ts';
@@ -26,7 +27,7 @@
       name: 'filter',
       label: 'Filter',
       placeholder: 'battery < 20 and status = "active"',
-      hint: `Compare dotted paths, @key, @id, @modified, @device_time or @sender with =, !=, <, <=, >, >=, co (contains), sw (starts with), ew (ends with) or pr (is present). Combine with and, or and not (…). Put text and times in double quotes. A time such as "2026-03-01 14:30" is in ${zoneName()}.`,
+      hint: `Compare dotted paths, @key, @id, @modified, @device_time or @sender with =, !=, <, <=, >, >=, co (contains), sw (starts with), ew (ends with) or pr (is present). Combine with and, or and not (…). Put text and times in double quotes. A time such as "2026-03-01 14:30" is in ${zoneName()} for @modified and @device_time, and in UTC for a document's fields.`,
     },
     { name: 'q', label: 'Text', placeholder: 'words in keys or values', half: true },
     {
@@ -49,6 +50,7 @@
     event.preventDefault();
     atError = timeError(edits.at);
     if (atError) return;
+    if (edits.filter) edits.filter = withZones(edits.filter);
     const changed = Object.entries(edits).filter(([name, text]) => text.trim() !== applied[name]);
     if (changed.length)
       await setParams(

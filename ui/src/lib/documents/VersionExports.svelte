@@ -1,9 +1,9 @@
 <!-- @component Downloads of all known versions of a document. With positions, those are a unit's track. -->
 <script lang="ts">
   import { urlOf } from '#lib/api/routes.ts';
+  import Export from '#lib/components/Export.svelte';
   import type { DocumentRef } from '#lib/documents/acts.ts';
   import { clockParam } from '#lib/documents/clock.ts';
-  import { requestUrl } from '#lib/root.ts';
 
   const ROUTE = '/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions/export';
 
@@ -13,12 +13,8 @@
 </script>
 
 {#each formats as format (format)}
-  <a
-    class="button"
-    href={requestUrl(urlOf(ROUTE, document, { format: format.toLowerCase(), clock: clockParam() }))}
-    download
-  >
+  <Export path={urlOf(ROUTE, document, { format: format.toLowerCase(), clock: clockParam() })}>
     {label}
     {format}
-  </a>
+  </Export>
 {/each}

@@ -1,28 +1,34 @@
-// The API reads a time without an offset as UTC, while a page shows its times in the display time zone.
+// A link must mean the same in every time zone, so a filter gets its zone when it is entered. The API reads a time
+// without one as UTC, like a document's own text.
 
-import { fromTimeInput, isoTime } from '#lib/text/time.ts';
+import { fromTimeInput, isoTime, zonedTime } from '#lib/text/time.ts';
 import { DAY_MS } from '#lib/text/units.ts';
 
 /** A comparison that can be one of times, or else any quoted text, which is matched so that it isn't searched. */
 const COMPARISON_OR_TEXT =
   /([^\s"()[\]<>=!]+)(\s*(?:[<>!=]=|<>|[<>=])\s*|\s+(?:eq|ne|[lg][te])\s*)"((?:[^"\\]|\\.)*)"|"(?:[^"\\]|\\.)*"/gi;
-const DATE = /^\s*\d{4}[-/]\d\d[-/]\d\d/;
+/** The times that a page shows in the display time zone. */
+const SHOWN_TIME = /^@(modified|device_time)$/i;
+const WITHOUT_ZONE = /^\s*\d{4}[-/]\d\d[-/]\d\d([ T]+[\d:.]+)?\s*$/i;
 
-/**
- * Converts the times in a query's filter from the display time zone to UTC. A date alone is converted only for
- * `@modified` and `@device_time`. A document's own field may hold a date too, and the two must stay equal.
- */
-export function withUtcTimes(filter: string): string {
-  return filter.replace(COMPARISON_OR_TEXT, (whole, path?: string, operator = '', text = '') => {
-    const at = path && DATE.test(text) ? fromTimeInput(text) : NaN;
+/** Adds the display time zone to the times that a filter compares with `@modified` or `@device_time`. */
+export function withZones(filter: string): string {
+  return filter.replace(COMPARISON_OR_TEXT, (whole, path = '', operator = '', text = '') => {
+    const at = SHOWN_TIME.test(path) && WITHOUT_ZONE.test(text) ? fromTimeInput(text) : NaN;
     if (Number.isNaN(at)) return whole;
-    const converted = `${path}${operator}"${isoTime(at)}"`;
-    if (text.includes(':')) return converted;
-    if (path !== '@modified' && path !== '@device_time') return whole;
-    if (/^([<>]=?|[lg][te])$/i.test(operator.trim())) return converted;
-    // A date equals its whole day, which may have 23 or 25 hours.
-    const next = isoTime(Date.parse(text.trim().replaceAll('/', '-')) + DAY_MS).slice(0, 10);
-    const day = `(${path} >= "${isoTime(at)}" and ${path} < "${isoTime(fromTimeInput(next))}")`;
-    return /^(==?|eq)$/i.test(operator.trim()) ? day : `not ${day}`;
+    if (text.includes(':')) return `${path}${operator}"${zonedTime(at)}"`;
+    return comparedWithDay(path, operator.trim().toLowerCase(), text.trim().replaceAll('/', '-'));
   });
+}
+
+/** A date stands for its whole day, which may have 23 or 25 hours. */
+function comparedWithDay(path: string, operator: string, date: string): string {
+  const start = zonedTime(fromTimeInput(date));
+  const end = zonedTime(fromTimeInput(isoTime(Date.parse(date) + DAY_MS).slice(0, 10)));
+  if (['<', 'lt'].includes(operator)) return `${path} < "${start}"`;
+  if (['<=', 'le'].includes(operator)) return `${path} < "${end}"`;
+  if (['>', 'gt'].includes(operator)) return `${path} >= "${end}"`;
+  if (['>=', 'ge'].includes(operator)) return `${path} >= "${start}"`;
+  const day = `(${path} >= "${start}" and ${path} < "${end}")`;
+  return ['=', '==', 'eq'].includes(operator) ? day : `not ${day}`;
 }

@@ -27,12 +27,18 @@ export class JournalTail {
   problem = $state.raw<Problem>();
   /** Events up to this sequence number were removed by the retention policy. */
   trimmedThrough = $state(0);
+  #erasures = 0;
 
-  /** Follows the journal, starting after `after`, until the returned function is called. */
+  /**
+   * Follows the journal, starting after `after`, until the returned function is called. The effect that calls it runs
+   * again after an erasure.
+   */
   follow(org_id: string, after: number | undefined, matches: (event: JournalEvent) => boolean): () => void {
     const stop = new AbortController();
     let kept: JournalEvent[] = [];
     this.trimmedThrough = 0;
+    if (this.#erasures !== connection.erasures) this.events = undefined;
+    this.#erasures = connection.erasures;
     const receive = ({ event, id, data }: StreamMessage) => {
       after = Number(id ?? after);
       this.problem = undefined;
@@ -50,7 +56,7 @@ export class JournalTail {
     );
     const timer = setInterval(() => {
       kept = kept.slice(-EVENTS_MAX);
-      if (!connection.paused || !this.events) this.events = kept.toReversed();
+      if (!connection.paused || !this.events?.length) this.events = kept.toReversed();
     }, DRAW_INTERVAL_MS);
     return () => {
       stop.abort();

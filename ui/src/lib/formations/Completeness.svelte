@@ -9,6 +9,7 @@
   import Part from '#lib/components/Part.svelte';
   import Table from '#lib/components/Table.svelte';
   import Time from '#lib/components/Time.svelte';
+  import { ifCurrent } from '#lib/components/tone.ts';
   import { completenessState } from '#lib/formations/completeness.ts';
   import { progressOf } from '#lib/formations/links.ts';
   import { asSentence } from '#lib/text/names.ts';
@@ -34,7 +35,7 @@
         {const { tone, text } = $derived(completenessState(formation))}
         <Notice {tone}>
           {text}
-          {#if formation.status !== 'complete'}
+          {#if ifCurrent(formation.status !== 'complete')}
             {#each behind.data ?? [] as link (link.endpoint_id)}<p><Name text={progressOf(link)} /></p>{/each}
           {/if}
         </Notice>

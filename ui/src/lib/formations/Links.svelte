@@ -3,12 +3,15 @@
   import { read } from '#lib/api/cache.ts';
   import { listQuery } from '#lib/api/listing.ts';
   import type { InFormation } from '#lib/api/routes.ts';
+  import Current from '#lib/components/Current.svelte';
   import Id from '#lib/components/Id.svelte';
   import Name from '#lib/components/Name.svelte';
   import Part from '#lib/components/Part.svelte';
   import State from '#lib/components/State.svelte';
   import Table from '#lib/components/Table.svelte';
   import Time from '#lib/components/Time.svelte';
+  import { ifCurrent } from '#lib/components/tone.ts';
+  import LastContact from '#lib/devices/LastContact.svelte';
   import { STATES, deviceName, devicePage, presenceReason, presenceState } from '#lib/devices/presence.ts';
   import { checkLinks, dismissOutstanding, qualityOf, setBudget } from '#lib/formations/links.ts';
   import ActButton from '#lib/forms/ActButton.svelte';
@@ -68,13 +71,18 @@
       <td>{byteSize(link.received_bytes + link.sent_bytes)}</td>
       <td>{qualityOf(link)}</td>
       <td>
-        {#if link.checking}checking{:else}<Time at={link.checked_at} only="age" />{/if}
+        {#if link.checking}<Current>checking</Current>{:else}<Time at={link.checked_at} only="age" />{/if}
       </td>
     {/snippet}
     {#snippet details(link)}
       <dl>
-        <dt>{link.connected ? 'Connected since' : 'Last seen'}</dt>
-        <dd><Time at={link.connected_since ?? link.last_seen} /></dd>
+        {#if ifCurrent(link.connected_since)}
+          <dt>Connected since</dt>
+          <dd><Time at={link.connected_since} /></dd>
+        {:else}
+          <dt>Last seen</dt>
+          <dd><LastContact isConnected={link.connected} at={link.last_seen} /></dd>
+        {/if}
         <dt>Endpoint ID</dt>
         <dd><Id value={link.endpoint_id} /></dd>
         <dt>Address</dt>

@@ -197,7 +197,6 @@ export function toggleFormation(formation: Formation): Act {
           'post',
           active ? '/orgs/{org_id}/formations/{app_id}/suspend' : '/orgs/{org_id}/formations/{app_id}/resume',
           formation,
-          { revision: formation.revision },
         );
         return { message: `${changed.app_id} is ${changed.status}.`, undo: toggleFormation(changed) };
       }),

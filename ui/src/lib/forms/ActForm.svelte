@@ -92,6 +92,9 @@
   }
 
   function validate() {
+    // The form may have been opened before the obstacle arose.
+    const obstacle = acts.obstacle(act);
+    if (obstacle) throw new Error(obstacle);
     const missing = own.find(({ name, required }) => required && !form.text(name));
     if (missing) throw Problem.ofField(missing.name, `${missing.label} is required.`);
     if (conflicts.length) throw Problem.ofField(conflicts[0], 'Choose which value to keep.');

@@ -16,7 +16,7 @@ export interface Act {
   permission?: string;
   scope?: Scope;
   danger?: boolean;
-  /** The action is for a node that is not part of a cluster, and so has no quorum. */
+  /** The action needs no quorum: it changes only the page, or is for a node that is not part of a cluster. */
   withoutMajority?: boolean;
   /** Without a dialog, the action runs immediately, which suits actions that can be undone. */
   dialog?: ActDialog;
@@ -81,11 +81,10 @@ class Acts {
 
   /** Returns the reason why an action is currently unavailable, if any. */
   obstacle({ permission, scope, withoutMajority }: Act): string | undefined {
-    if (!permission) return undefined;
-    if (!session.may(permission, scope)) return whyDenied(permission);
-    return !withoutMajority && connection.lasts(connection.staleSince)
-      ? 'Changes are disabled until the cluster regains quorum.'
-      : undefined;
+    if (permission && !session.may(permission, scope)) return whyDenied(permission);
+    return withoutMajority || !connection.outage
+      ? undefined
+      : `Changes are disabled until ${connection.outage}.`;
   }
 
   async begin(act: () => Act) {

@@ -1,7 +1,8 @@
 <!-- @component Draws the outlines and any tiles on a map, and shows their credits and failures. -->
 <script lang="ts">
-  import { onMount } from 'svelte';
+  import { onMount, untrack } from 'svelte';
   import { MediaQuery } from 'svelte/reactivity';
+  import { connection } from '#lib/api/connection.svelte.ts';
   import { addOutlines } from '#lib/map/outlines.ts';
   import { type TileSetting, type Tiles, openTiles } from '#lib/map/tiles.ts';
   import type { Viewport } from '#lib/map/viewport.svelte.ts';
@@ -9,6 +10,7 @@
 
   /** Keeps the labels and trails of a dark theme readable on tiles that were made for a light one. */
   const DIMMED = 'brightness(0.55)';
+  const RETRY_INTERVAL_MS = 5000;
 
   let { viewport, setting }: { viewport: Viewport; setting?: TileSetting } = $props();
   let tiles = $state.raw<Tiles>();
@@ -17,9 +19,22 @@
   const theme = $derived(preferences.theme.value);
   const isDark = $derived(theme === 'dark' || (theme !== 'light' && prefersDark.current));
 
-  onMount(async () => {
-    addOutlines(viewport.library, viewport.map);
-    if (setting) tiles = await openTiles(viewport.library, setting, (text) => (warning = text));
+  const isOffline = $derived(connection.lasts(connection.lostSince) || connection.ended);
+
+  onMount(() => addOutlines(viewport.library, viewport.map));
+
+  async function open(): Promise<void> {
+    if (setting) tiles = (await openTiles(viewport.library, setting, (text) => (warning = text))) ?? tiles;
+  }
+
+  // The libraries never repeat a failed read, so the tiles are opened again after an outage, and while they fail.
+  $effect(() => {
+    if (!isOffline) void untrack(open);
+  });
+  $effect(() => {
+    if (!warning || isOffline) return;
+    const timer = setInterval(open, RETRY_INTERVAL_MS);
+    return () => clearInterval(timer);
   });
 
   // A canvas doesn't follow the theme, so a new layer replaces it.

@@ -16,10 +16,12 @@
 
   /** Browsers limit how often a page may change its URL, so the map must rest for this long first. */
   const SETTLE_MS = 250;
+  /** The `view` that follows all units, although one is selected. */
+  const ALL = 'all';
 
   interface Props {
     units: Unit[];
-    /** The key of the selected unit. The map centers on it, unless it was selected on the map. */
+    /** The key of the selected unit. The map centers on it, unless there is a `view`. */
     selectedKey: string;
     trail: Unit[];
     tails: Unit[][];
@@ -27,7 +29,6 @@
     summary: string;
     now: number;
     staleMs: number;
-    onselect: (unit: Unit) => void;
     /** Called for a cluster whose members are too close for any zoom to separate. */
     onstack: (units: Unit[]) => void;
     /** Shown beside the map while a unit is selected. */
@@ -35,19 +36,8 @@
     /** Controls directly below the map. */
     children: Snippet;
   }
-  let {
-    units,
-    selectedKey,
-    trail,
-    tails,
-    summary,
-    now,
-    staleMs,
-    onselect,
-    onstack,
-    details,
-    children,
-  }: Props = $props();
+  let { units, selectedKey, trail, tails, summary, now, staleMs, onstack, details, children }: Props =
+    $props();
   let element: HTMLElement;
   let width = $state(0);
   let height = $state(0);
@@ -56,8 +46,6 @@
   let hasFailed = $state(false);
   /** Whether the view is the user's, and doesn't follow the units. */
   let isFixed = $state(false);
-  /** The selection that the map doesn't center on. */
-  let uncenteredKey = $state('');
   let knownParameter = '';
   let fitted = '';
   let saving: ReturnType<typeof setTimeout>;
@@ -67,7 +55,7 @@
   const placed = $derived(place(units));
   const placedTrail = $derived(place(trail));
   const selected = $derived(placed.find(({ key }) => key === selectedKey));
-  const centered = $derived(selectedKey === uncenteredKey ? undefined : selected);
+  const centered = $derived(param('view') === ALL ? undefined : selected);
   const zoom = $derived(viewport?.view.zoom ?? 0);
   const clusters = $derived(
     clustersOf(
@@ -109,10 +97,6 @@
 
   $effect(() => {
     if (width && height) viewport?.resize();
-  });
-
-  $effect(() => {
-    if (selectedKey !== untrack(() => uncenteredKey)) uncenteredKey = '';
   });
 
   // A link or the browser's history changes the view through the URL.
@@ -158,13 +142,11 @@
     clearTimeout(saving);
     isFixed = false;
     fitted = '';
-    uncenteredKey = selectedKey;
-    void setParams({ view: '' });
+    void setParams({ view: selectedKey ? ALL : '' });
   }
 
-  function select(unit: Unit) {
-    uncenteredKey = unit.key;
-    onselect(unit);
+  function select({ key }: Unit) {
+    void setParams({ unit: key === selectedKey ? '' : key, ...(!isFixed && { view: ALL }) });
   }
 
   const fit = (list: Unit[]) => viewport!.fit(list.map(({ position }) => position));

@@ -9,19 +9,25 @@ const PAUSE_MS_MIN = 3000;
 const PAUSE_MS_MAX = 10_000;
 /** Between these limits, the pause after a load is this multiple of its duration. */
 const IDLE_FACTOR = 4;
-/** How often a hidden or paused page checks whether to continue. */
+/** How often a waiting poll checks whether to load again. */
 const WAKE_MS = 250;
 
 /** All pages of a listing, reloaded as a whole. */
 export class Poll<Page> {
   /** The previous URL's pages stay until those of the new one have loaded. */
-  result = $state.raw<{ url: string; pages: Page[]; hasMore: boolean; requestedAt: number }>();
+  result = $state.raw<{
+    url: string;
+    pages: Page[];
+    hasMore: boolean;
+    requestedAt: number;
+    erasures: number;
+  }>();
   problem = $state.raw<Problem>();
 
   /** Beyond `pagesMax` pages, the result has `hasMore`. */
   constructor(readonly pagesMax: number) {}
 
-  /** Loads a URL, and if it is live keeps reloading it, until the returned function is called. */
+  /** Loads a URL, and reloads it if it is live or after an erasure, until the returned function is called. */
   follow(url: string, isLive: boolean): () => void {
     const stop = new AbortController();
     void this.#run(url, isLive, stop.signal);
@@ -31,32 +37,39 @@ export class Poll<Page> {
   async #run(url: string, isLive: boolean, stop: AbortSignal) {
     // This keeps the caller's effect from depending on what a load reads.
     await delay(0);
-    for (let isFirst = true; !stop.aborted; isFirst = false) {
-      while (!stop.aborted && (document.hidden || (connection.paused && !isFirst))) await delay(WAKE_MS);
+    while (document.hidden && !stop.aborted) await delay(WAKE_MS);
+    while (!stop.aborted) {
       const began = performance.now();
+      const { erasures } = connection;
       try {
         await this.#load(url, stop);
-        if (!isLive) return;
       } catch (error) {
         if (stop.aborted) return;
         this.problem = Problem.from(error);
         const mayRecover = this.problem.transient || [409, 429].includes(this.problem.status);
-        // Keep stale positions during an outage, but not those of another query, or after a loss of permission.
-        if (!mayRecover || this.result?.url !== url) this.result = undefined;
+        // Keep stale positions during an outage, but not those of another query, or after an erasure or a loss of permission.
+        if (!mayRecover || this.result?.url !== url || this.result.erasures !== erasures)
+          this.result = undefined;
         if (!mayRecover) return;
       }
       const idleMs = IDLE_FACTOR * (performance.now() - began);
-      await delay(Math.min(Math.max(PAUSE_MS_MIN, idleMs), PAUSE_MS_MAX));
+      const dueAt = performance.now() + Math.min(Math.max(PAUSE_MS_MIN, idleMs), PAUSE_MS_MAX);
+      // Without the stream, an erasure would go unnoticed.
+      const repeats = (): boolean => isLive || !!this.problem || connection.polling;
+      const isDue = (): boolean =>
+        repeats() && !document.hidden && !connection.paused && performance.now() >= dueAt;
+      while (!stop.aborted && !isDue() && connection.erasures === erasures) await delay(WAKE_MS);
     }
   }
 
   async #load(url: string, stop: AbortSignal) {
     const requestedAt = Date.now() + connection.skewMs;
+    const { erasures } = connection;
     const pages: Page[] = [];
     let next: string | undefined = url;
     while (next && pages.length < this.pagesMax && !stop.aborted) {
       try {
-        const reply: { value: Page; next?: string } = await getReply<Page>(next, true);
+        const reply: { value: Page; next?: string } = await getReply<Page>(next);
         pages.push(reply.value);
         next = reply.next;
       } catch (error) {
@@ -66,7 +79,7 @@ export class Poll<Page> {
       }
     }
     if (stop.aborted) return;
-    this.result = { url, pages, hasMore: !!next, requestedAt };
+    this.result = { url, pages, hasMore: !!next, requestedAt, erasures };
     this.problem = undefined;
   }
 }

@@ -4,10 +4,12 @@
 import type { GridLayer } from 'leaflet';
 import type { Source } from 'pmtiles';
 import { delay, retryDelayMs } from '#lib/api/client.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
+import { BACKGROUND, request } from '#lib/api/request.ts';
 import type { Library } from '#lib/map/library.ts';
 import { rasterLayer } from '#lib/map/rasterTiles.ts';
 import { DRAWN_LAYERS, vectorLayer } from '#lib/map/vectorTiles.ts';
-import { PAGES, requestUrl } from '#lib/root.ts';
+import { requestUrl } from '#lib/root.ts';
 
 /** Another node may serve a read of the archive that failed. */
 const READ_TRIES_MAX = 3;
@@ -32,8 +34,13 @@ interface Metadata {
 }
 
 export async function readTileSetting(): Promise<TileSetting | undefined> {
-  const response = await fetch(`${PAGES}/`, { method: 'HEAD', cache: 'no-store' }).catch(() => undefined);
-  const header = (name: string) => decodeURIComponent(response?.headers.get(name) ?? '');
+  let response: Response | undefined;
+  for (let tries = 1; !response?.ok; tries++) {
+    if (tries > 1) await delay(retryDelayMs(tries));
+    response = await request('/_/', { method: 'HEAD' }).catch(() => undefined);
+  }
+  const { headers } = response;
+  const header = (name: string) => decodeURIComponent(headers.get(name) ?? '');
   const credit = header('x-peat-tile-credit');
   if (header('x-peat-tile-archive')) return { credit };
   const template = header('x-peat-tile-url');
@@ -70,15 +77,14 @@ function serverTiles(library: Library, template: string, credit: string, report:
 }
 
 function archiveSource({ EtagMismatch, FetchSource }: Library, report: Report): Source {
-  const source = new FetchSource(requestUrl('/map/tiles'), new Headers({ 'x-peat-background': '1' }));
+  const source = new FetchSource(requestUrl('/map/tiles'), new Headers({ [BACKGROUND]: '1' }));
   return {
     getKey: () => source.getKey(),
     async getBytes(offset, length, signal, etag) {
       for (let tries = 1; ; tries++) {
         try {
-          const bytes = await source.getBytes(offset, length, signal, etag);
-          report('');
-          return bytes;
+          await connection.signedIn();
+          return await source.getBytes(offset, length, signal, etag);
         } catch (error) {
           // If the file was replaced, the library reads its new index.
           if (signal?.aborted || error instanceof EtagMismatch) throw error;
@@ -99,10 +105,12 @@ async function archiveTiles(
   report: Report,
 ): Promise<Tiles | undefined> {
   const archive = new library.PMTiles(archiveSource(library, report));
-  const { tileType, minZoom, maxZoom } = await archive.getHeader();
+  const header = await archive.getHeader();
+  const { tileType, minZoom, maxZoom } = header;
   const { attribution, vector_layers } = ((await archive.getMetadata()) ?? {}) as Metadata;
   const credit = givenCredit || (typeof attribution === 'string' ? plainText(attribution) : '');
   if (tileType !== library.TileType.Mvt) {
+    report('');
     const load = async ({ z, x, y }: Record<string, number>) => {
       const tile = z >= minZoom ? await archive.getZxy(z, x, y) : undefined;
       return tile && createImageBitmap(new Blob([tile.data]));
@@ -113,7 +121,8 @@ async function archiveTiles(
     report('The tile archive has no layers of the Protomaps, OpenMapTiles or Shortbread schema.');
     return undefined;
   }
-  return { credit, createLayer: (isDark) => vectorLayer(library, archive, maxZoom, isDark) };
+  report('');
+  return { credit, createLayer: (isDark) => vectorLayer(library, archive, header, isDark) };
 }
 
 /** An archive's attribution is HTML, which the page shows as text. */

@@ -23,6 +23,12 @@ export interface Unit {
 /** A unit that is projected onto the map. */
 export type PlacedUnit = Unit & Point;
 
+/** Returns the names that a document gives its unit, in order of preference. */
+export function labelsOf(content: unknown): string[] {
+  const names = LABEL_FIELDS.map((field) => valueAt(content, field));
+  return names.filter((name): name is string => typeof name === 'string' && !!name.trim());
+}
+
 /**
  * Skips versions without a position. `silent` has the IDs of the silent devices. A document describes the device that
  * its key or label names. Its sender proves nothing, because that may be a relay.
@@ -35,8 +41,7 @@ export function unitsOf(
   return versions.flatMap((version) => {
     const { doc_id, position, device_time, content } = version;
     if (!position) return [];
-    const names = LABEL_FIELDS.map((field) => valueAt(content, field));
-    const label = names.find((name): name is string => typeof name === 'string' && !!name.trim()) ?? doc_id;
+    const label = labelsOf(content)[0] ?? doc_id;
     const isSilent = silent.size > 0 && [label, ...doc_id.split(/[:/]/)].some((name) => silent.has(name));
     return { key: doc_id, label, position, time: timeOf(version, clock), deviceTime: device_time, isSilent };
   });

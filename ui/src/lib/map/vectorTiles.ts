@@ -2,7 +2,7 @@
 // common schemas, whose layers are listed in this order: Protomaps, OpenMapTiles, Shortbread.
 
 import type { GridLayer } from 'leaflet';
-import type { PMTiles } from 'pmtiles';
+import type { Header, PMTiles } from 'pmtiles';
 import type { Feature, Filter, PaintSymbolizer } from 'protomaps-leaflet';
 import type { Library } from '#lib/map/library.ts';
 
@@ -18,6 +18,9 @@ const LAYERS = {
 };
 export const DRAWN_LAYERS = [...new Set(Object.values(LAYERS).flat())];
 
+const TILE_PX = 256;
+/** Below this zoom, the outlines are accurate enough to tell land from sea, which an archive may not do at all. */
+const GROUND_ZOOM_MIN = 9;
 const GREEN_KINDS = ['forest', 'wood', 'park', 'grass', 'scrub'];
 const MAJOR_ROAD_KINDS = ['highway', 'major_road', 'motorway', 'trunk', 'primary', 'secondary'];
 
@@ -43,13 +46,34 @@ const DARK: typeof LIGHT = {
 
 const kindOf = ({ props }: Feature) => String(props.kind ?? props.class ?? props['pmap:kind']);
 
-export function vectorLayer(
-  library: Library,
-  archive: PMTiles,
-  lastZoom: number,
-  isDark: boolean,
-): GridLayer {
+/**
+ * Paints a tile as land, because two of the schemas describe only the sea. It stops at the archive's bounds, beyond which
+ * a tile may be blank. Unlike the layer's `backgroundColor`, it also leaves the outlines visible where there is no tile.
+ */
+function ground({ L }: Library, { minLon, minLat, maxLon, maxLat }: Header, color: string): PaintSymbolizer {
+  const hasBounds = minLon < maxLon && minLat < maxLat;
+  const area = hasBounds
+    ? L.latLngBounds([minLat, minLon], [maxLat, maxLon])
+    : L.latLngBounds([-90, -180], [90, 180]);
+  const withinTile = (px: number): number => Math.min(Math.max(px, 0), TILE_PX);
+  return {
+    before(context) {
+      // The library labels each canvas with its tile.
+      const [x, y, zoom] = (context.canvas as HTMLCanvasElement & { key: string }).key.split(':').map(Number);
+      const [from, to] = [area.getNorthWest(), area.getSouthEast()].map((corner) => {
+        const point = L.CRS.EPSG3857.latLngToPoint(corner, zoom);
+        return { x: withinTile(point.x - x * TILE_PX), y: withinTile(point.y - y * TILE_PX) };
+      });
+      context.fillStyle = color;
+      context.fillRect(from.x, from.y, to.x - from.x, to.y - from.y);
+    },
+    draw() {},
+  };
+}
+
+export function vectorLayer(library: Library, archive: PMTiles, header: Header, isDark: boolean): GridLayer {
   const { CenteredTextSymbolizer, GeomType, LineSymbolizer, PolygonSymbolizer } = library;
+  const { minZoom, maxZoom } = header;
   const colors = isDark ? DARK : LIGHT;
   const rules = (layers: string[], symbolizer: PaintSymbolizer, filter: Filter) =>
     layers.map((dataLayer) => ({ dataLayer, symbolizer, filter }));
@@ -70,19 +94,6 @@ export function vectorLayer(
       new LineSymbolizer({ color, width }),
       (_, feature) => feature.geomType === GeomType.Line && has(kindOf(feature)),
     );
-  // Unlike the layer's `backgroundColor`, this leaves the outlines visible where the archive has no tile.
-  const ground: PaintSymbolizer = {
-    before(context) {
-      context.fillStyle = colors.land;
-      context.fillRect(
-        0,
-        0,
-        context.canvas.width / devicePixelRatio,
-        context.canvas.height / devicePixelRatio,
-      );
-    },
-    draw() {},
-  };
   const names = new CenteredTextSymbolizer({
     labelProps: ['name', 'name:latin'],
     font: 'italic 12px system-ui, sans-serif',
@@ -91,10 +102,14 @@ export function vectorLayer(
     width: 2,
   });
   return library.leafletLayer({
-    url: archive,
-    maxDataZoom: lastZoom,
+    // By default, each zoom draws the tiles of the one before, which an archive's first zoom lacks.
+    sources: { '': { url: archive, maxDataZoom: maxZoom, levelDiff: minZoom > 0 ? 0 : 1 } },
     paintRules: [
-      ...rules(DRAWN_LAYERS, ground, () => false),
+      ...rules(DRAWN_LAYERS, ground(library, header, colors.land), () => false).map((rule) => ({
+        ...rule,
+        minzoom: GROUND_ZOOM_MIN,
+      })),
+      ...areas(LAYERS.earth, colors.land),
       ...areas(LAYERS.cover, colors.green, (kind) => GREEN_KINDS.includes(kind)),
       ...areas(LAYERS.water, colors.water),
       ...lines(LAYERS.rivers, colors.water, 1.5),

@@ -3,10 +3,10 @@
   import { type Schemas, urlOf } from '#lib/api/routes.ts';
   import { session } from '#lib/api/session.svelte.ts';
   import Code from '#lib/components/Code.svelte';
+  import Export from '#lib/components/Export.svelte';
   import Part from '#lib/components/Part.svelte';
   import State from '#lib/components/State.svelte';
   import { moveSteps } from '#lib/organizations/move.ts';
-  import { requestUrl } from '#lib/root.ts';
   import { inWords } from '#lib/text/names.ts';
   import { commandLine } from '#lib/text/shell.ts';
 
@@ -28,9 +28,7 @@
   </p>
   {#if move.state === 'stopped' && session.may('cluster:save-snapshot')}
     <div class="row">
-      <a class="button" href={requestUrl(urlOf('/orgs/{org_id}/move/snapshot', { org_id }))} download>
-        Download the snapshot
-      </a>
+      <Export path={urlOf('/orgs/{org_id}/move/snapshot', { org_id })}>Download the snapshot</Export>
     </div>
     <Code
       label="On the first node of the new cluster, run"

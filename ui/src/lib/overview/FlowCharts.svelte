@@ -7,6 +7,7 @@
   import Chart from '#lib/components/Chart.svelte';
   import Failure from '#lib/components/Failure.svelte';
   import { axisStart } from '#lib/components/axes.ts';
+  import { ifCurrent } from '#lib/components/tone.ts';
   import { preferences } from '#lib/preferences.svelte.ts';
   import { DAY_MS, sumOf } from '#lib/text/units.ts';
 
@@ -31,8 +32,7 @@
     flow.sinks.filter(({ org_id, sink_id }) => org_id === (org ?? org_id) && sink_id === (sink ?? sink_id)),
   );
 
-  const ifKnown = (value?: number) => (connection.uncertain ? undefined : value);
-  const rate = (measure: Measure) => ifKnown(flow.series(measure, org).at(-1)?.value);
+  const rate = (measure: Measure) => ifCurrent(flow.series(measure, org).at(-1)?.value);
   const perSecond = (field: 'changes' | 'delivered') =>
     intervals.map((one) => ({ at: one.at, value: (one[field] * 1000) / one.observed_ms }));
 </script>
@@ -60,13 +60,13 @@
         />
         <Chart
           label="Lag (events)"
-          current={ifKnown(Math.max(0, ...sinks.map(({ behind }) => behind)))}
+          current={ifCurrent(Math.max(0, ...sinks.map(({ behind }) => behind)))}
           samples={intervals.map(({ at, lag }) => ({ at, value: lag }))}
           {...axis}
         />
         <Chart
           label="Dead letters"
-          current={ifKnown(sumOf(sinks, ({ dead_letters }) => dead_letters))}
+          current={ifCurrent(sumOf(sinks, ({ dead_letters }) => dead_letters))}
           samples={intervals.map((one) => ({
             at: one.at,
             value: one.dead_letters,

@@ -2,19 +2,18 @@
 <script lang="ts">
   import { to } from '#lib/address.ts';
   import { read } from '#lib/api/cache.ts';
-  import { connection } from '#lib/api/connection.svelte.ts';
   import { flow } from '#lib/api/flow.svelte.ts';
   import { session } from '#lib/api/session.svelte.ts';
   import {
     hasMajority,
     majoritySummary,
-    memberTone,
+    memberState,
     membersByName,
     stopVerdict,
   } from '#lib/cluster/members.ts';
   import Name from '#lib/components/Name.svelte';
   import State from '#lib/components/State.svelte';
-  import { type Tone, orUnknown } from '#lib/components/tone.ts';
+  import { type Tone, ifCurrent, orUnknown } from '#lib/components/tone.ts';
   import { formationName, formationPage } from '#lib/formations/acts.ts';
   import { allCompleteness, completenessState } from '#lib/formations/completeness.ts';
   import { currentOrganization } from '#lib/shell/current.ts';
@@ -54,7 +53,7 @@
       const state = (): { tone: Tone; text: string } => {
         if (silent && report?.status !== 'incomplete')
           return { tone: 'warn', text: `${amount(silent)} silent` };
-        if (report && report.status !== 'complete')
+        if (report && (report.status === 'incomplete' || ifCurrent(report.status !== 'complete')))
           return { tone: completenessState(report).tone, text: inWords(report.status) };
         if (one.status === 'suspended') return { tone: 'off', text: one.status };
         return { tone: connected ? 'well' : 'off', text: `${amount(connected)} connected` };
@@ -75,12 +74,8 @@
       ? membersByName(cluster).map((node): Box => ({
           name: node.name,
           href: to`/cluster/members/${node.node_id}`,
-          tone: connection.lasts(connection.lostSince) ? 'off' : memberTone(node),
-          state: connection.lasts(connection.lostSince)
-            ? 'unknown'
-            : node.reachable && !hasMajority(cluster)
-              ? 'no quorum'
-              : node.role,
+          tone: memberState(cluster, node).tone,
+          state: memberState(cluster, node).text,
           note: stopVerdict(node) + (node.reachable && node.lag ? ` · lag ${amount(node.lag)}` : ''),
           leads: node.node_id === cluster.leader && hasMajority(cluster),
         }))

@@ -1,16 +1,18 @@
 <!-- @component The classification banner. Whatever is fixed to the top of the window stays below `--banner`. -->
 <script lang="ts">
-  import { onMount } from 'svelte';
   import { read } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
+  import { session } from '#lib/api/session.svelte.ts';
 
-  /** The update stream needs a session, and reports settings only to those who may read them. */
+  /** The update stream reports settings only to those who may read them. */
   const REFRESH_INTERVAL_MS = 60_000;
 
   const page = read('/session/methods', {});
   const banner = $derived(page.data?.banner);
   let height = $state(0);
 
-  onMount(() => {
+  $effect(() => {
+    if (!session.current || connection.ended) return;
     const timer = setInterval(() => page.refresh(), REFRESH_INTERVAL_MS);
     return () => clearInterval(timer);
   });

@@ -1,6 +1,6 @@
 <script lang="ts">
   import { beforeNavigate } from '$app/navigation';
-  import { type Snippet, onMount } from 'svelte';
+  import { type Snippet, untrack } from 'svelte';
   import { page } from '$app/state';
   import { to } from '#lib/address.ts';
   import { uiIsOutdated } from '#lib/api/build.ts';
@@ -38,7 +38,7 @@
     return connection.polling ? 'Every 5 s' : 'Live';
   });
 
-  onMount(startWatching);
+  $effect(() => (connection.ended ? undefined : untrack(startWatching)));
   $effect(() => remember(page.params));
 
   beforeNavigate((navigation) => {
@@ -53,14 +53,13 @@
   });
 
   function onkeydown(event: KeyboardEvent) {
-    session.noteUse();
     if (event.key !== 'k' || !(event.ctrlKey || event.metaKey)) return handleSingleKey(event, pages);
     event.preventDefault();
     palette = !document.querySelector('dialog[open]');
   }
 </script>
 
-<svelte:window {onkeydown} onclick={() => session.noteUse()} />
+<svelte:window {onkeydown} />
 <svelte:head>
   <title>
     {needed ? `(${needed}) ` : ''}{crumbs
@@ -98,7 +97,14 @@
     <span class="who clip wide-only">{session.current?.name}</span>
   </a>
 </header>
-<main id="content" class="stack" tabindex="-1" aria-busy={acts.settling > 0}>
+<!-- After the session has ended, the page keeps its input, but no longer learns of erasures. -->
+<main
+  id="content"
+  class="stack"
+  tabindex="-1"
+  aria-busy={acts.settling > 0}
+  style:display={connection.ended ? 'none' : undefined}
+>
   <Strips />
   <!-- Recreate the components for each object, so that the previous one's data never shows during loading. -->
   {#key [page.params.org_id, page.params.app_id, page.params.sink_id, page.params.node_id, page.params.device].join('/')}
@@ -111,8 +117,8 @@
   {/key}
 </main>
 <ActHost />
-{#if palette}<Palette onclose={() => (palette = false)} />{/if}
-{#if session.ended}
+{#if palette && !connection.ended}<Palette onclose={() => (palette = false)} />{/if}
+{#if connection.ended}
   <Dialog title="Your session has ended">
     <p>Sign in again to continue where you left off.</p>
     <SignIn />

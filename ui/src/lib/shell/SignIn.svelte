@@ -3,6 +3,7 @@
   import { onMount } from 'svelte';
   import { to } from '#lib/address.ts';
   import { read } from '#lib/api/cache.ts';
+  import { connection } from '#lib/api/connection.svelte.ts';
   import { Problem } from '#lib/api/problem.ts';
   import { urlOf } from '#lib/api/routes.ts';
   import { session } from '#lib/api/session.svelte.ts';
@@ -19,7 +20,9 @@
   );
 
   let token = $state('');
-  let organization = $state(page.params.org_id ?? preferences.organization.value);
+  let organization = $state(
+    preferences.signInOrganization.value || (page.params.org_id ?? preferences.organization.value),
+  );
   let problem = $state.raw<Problem>();
   let busy = $state(false);
   /** The ID of the notice that the user has accepted. */
@@ -28,16 +31,20 @@
   const platform = read('/session/methods', {});
   const notice = $derived(platform.data?.notice);
   const methods = $derived(read('/session/methods', {}, { org_id: organization.trim() }));
+  const findsNone = $derived(
+    !!organization.trim() &&
+      (methods.problem || methods.data?.providers.length === platform.data?.providers.length),
+  );
   // If a page is already open, sign in through a popup, so that the page keeps its state.
   const returnTo = $derived(
-    (session.ended ? to`/login?window=1` : page.url.pathname + page.url.search).slice(ROOT.length),
+    (connection.ended ? to`/login?window=1` : page.url.pathname + page.url.search).slice(ROOT.length),
   );
 
   // The banner keeps this response in the cache, so it may be old by the time a session ends.
   onMount(() => void platform.refresh());
 
   function openWindow(event: MouseEvent & { currentTarget: HTMLAnchorElement }) {
-    if (!session.ended) return;
+    if (!connection.ended) return;
     event.preventDefault();
     window.open(event.currentTarget.href, '_blank', 'popup,width=520,height=680');
   }
@@ -90,7 +97,13 @@
   <details>
     <summary>Use your organization's provider</summary>
     <Field
-      field={{ name: 'org_id', label: 'Organization', hint: 'Its providers appear above.' }}
+      field={{
+        name: 'org_id',
+        label: 'Organization',
+        hint: findsNone
+          ? 'No organization with this ID has a provider. IDs are case-sensitive.'
+          : 'Its providers appear above.',
+      }}
       bind:value={organization}
     />
   </details>

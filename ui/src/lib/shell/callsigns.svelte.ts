@@ -1,10 +1,11 @@
 import { readOnce } from '#lib/api/client.ts';
+import { connection } from '#lib/api/connection.svelte.ts';
 import { Problem } from '#lib/api/problem.ts';
 import type { InFormation } from '#lib/api/routes.ts';
 import { deviceId, deviceName, devicePage } from '#lib/devices/presence.ts';
 import { unitOnMap } from '#lib/devices/units.ts';
 import { documentPage } from '#lib/documents/address.ts';
-import { cellText, valueAt } from '#lib/documents/columns.ts';
+import { LABEL_FIELDS, labelsOf } from '#lib/map/units.ts';
 import type { Hit } from '#lib/shell/pages.ts';
 import { withMarks } from '#lib/text/names.ts';
 
@@ -19,8 +20,9 @@ export class CallsignSearch {
   result = $state.raw<{ text: string; hits: Hit[]; problem?: Problem }>();
   #running = Promise.resolve();
 
-  /** Looks the text up after a pause, unless the returned function is called first. */
+  /** Looks the text up after a pause, unless the returned function is called first. An erasure repeats it. */
   schedule(formation: InFormation, text: string): () => void {
+    void connection.erasures;
     let isWanted = true;
     const timer = setTimeout(() => {
       this.#running = this.#running.then(() => (isWanted ? this.#run(formation, text) : undefined));
@@ -57,12 +59,12 @@ async function findDevices(formation: InFormation, text: string): Promise<Hit[]>
 
 async function findDocuments(formation: InFormation, text: string): Promise<Hit[]> {
   const { documents } = await readOnce('/orgs/{org_id}/formations/{app_id}/query', formation, {
-    filter: `callsign co ${JSON.stringify(text)}`,
-    fields: 'callsign',
+    filter: LABEL_FIELDS.map((field) => `${field} co ${JSON.stringify(text)}`).join(' or '),
+    fields: LABEL_FIELDS.join(),
     limit: CALLSIGNS_MAX,
   });
   return documents.map(({ doc_id, content, position }) => ({
-    name: cellText(valueAt(content, 'callsign')),
+    name: labelsOf(content).find((label) => label.toLowerCase().includes(text.toLowerCase())) ?? doc_id,
     note: `callsign of ${withMarks(doc_id)}${position ? ', on the map' : ''}`,
     href: position ? unitOnMap(formation, doc_id) : documentPage(formation, doc_id),
   }));

@@ -269,7 +269,6 @@ export function toggleSink(sink: Sink): Act {
         'post',
         sink.enabled ? '/orgs/{org_id}/sinks/{sink_id}/pause' : '/orgs/{org_id}/sinks/{sink_id}/resume',
         sink,
-        { revision: sink.revision },
       );
       return {
         message: `${changed.enabled ? 'Resumed' : 'Paused'} ${sinkName(sink)}.`,

@@ -31,6 +31,16 @@ export function toTimeInput(at: number): string {
     .replace('T', ' ');
 }
 
+/** Returns a time with the offset of the display time zone, such as `2026-03-01 14:30:00+01:00`. */
+export function zonedTime(at: number): string {
+  const offset = offsetMinutes(at);
+  const clock = isoTime(at + offset * 60_000)
+    .replace('T', ' ')
+    .replace(/(\.000)?Z$/, '');
+  if (offset === 0) return `${clock}Z`;
+  return `${clock}${offset > 0 ? '+' : '-'}${isoTime(Math.abs(offset) * 60_000).slice(11, 16)}`;
+}
+
 /**
  * Parses a date, a date with a 24-hour time, or a time of today. Without an offset, it is in the display time zone.
  * Returns NaN for anything else.

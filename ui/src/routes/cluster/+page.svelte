@@ -4,7 +4,7 @@
   import { session } from '#lib/api/session.svelte.ts';
   import Security from '#lib/cluster/Security.svelte';
   import { addMember, changeSettings, initCluster, joinCluster } from '#lib/cluster/acts.ts';
-  import { memberTone, membersByName, stopVerdict } from '#lib/cluster/members.ts';
+  import { memberState, membersByName, stopVerdict } from '#lib/cluster/members.ts';
   import Empty from '#lib/components/Empty.svelte';
   import Id from '#lib/components/Id.svelte';
   import Loaded from '#lib/components/Loaded.svelte';
@@ -45,7 +45,7 @@
           {#snippet cells(node)}
             {const vitals = $derived(allVitals.data?.find(({ node_id }) => node_id === node.node_id)?.vitals)}
             <td><a href={to`/cluster/members/${node.node_id}`}>{node.name}</a></td>
-            <td><State tone={memberTone(node)} text={node.role} /></td>
+            <td><State {...memberState(cluster, node)} /></td>
             <td>{stopVerdict(node)}</td>
             <td>{node.build_version}</td>
             <td>{node.reachable ? amount(node.applied_index) : '–'}</td>

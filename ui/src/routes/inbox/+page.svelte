@@ -39,6 +39,7 @@
 
   const tickListed: Act = {
     label: 'Select by key…',
+    withoutMajority: true,
     dialog: {
       title: 'Select devices by key',
       submit: 'Select',

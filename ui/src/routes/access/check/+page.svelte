@@ -16,7 +16,7 @@
   const fields = $derived<FieldSpec[]>([
     { name: 'name', label: 'Person', half: true },
     providerField(values.org_id),
-    { name: 'groups', label: 'Groups', placeholder: 'none', half: true },
+    { name: 'groups', label: 'Groups', placeholder: 'those of their last sign-in', half: true },
     {
       name: 'permission',
       label: 'Permission',
@@ -35,7 +35,7 @@
         body: {
           provider: form.text('provider'),
           name: form.text('name'),
-          groups: form.list('groups'),
+          groups: form.text('groups') ? form.list('groups') : undefined,
           permission: form.text('permission'),
           org_id: form.optional('org_id'),
           app_id: form.optional('app_id'),

@@ -54,18 +54,18 @@
                   : 'PEAT_BACKUP_DIR is not set')}
           />
         </td>
-        <td><Time at={backups?.snapshots[0]?.saved_at} /></td>
+        <td><Time at={backups?.snapshots[0]?.saved_at} absent={problem ? 'unknown' : 'never'} /></td>
         <td><Time at={backups?.next_at} absent="–" /></td>
         <td>{backups ? `${backups.snapshots.length} of ${backups.keep}` : '–'}</td>
       {/snippet}
-      {#snippet details({ backups })}
+      {#snippet details({ problem, backups })}
         {#each backups?.snapshots ?? [] as snapshot (snapshot.name)}
           <p>
             <code>{backups?.directory.replace(/\/?(\?|$)/, `/${snapshot.name}$1`)}</code>
             · {byteSize(snapshot.bytes)} · <Time at={snapshot.saved_at} />
           </p>
         {:else}
-          <p class="quiet">No snapshots yet.</p>
+          <p class="quiet">{problem ? "This node's snapshots are unknown." : 'No snapshots yet.'}</p>
         {/each}
       {/snippet}
     </Table>

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { read } from '#lib/api/cache.ts';
   import { listQuery } from '#lib/api/listing.ts';
+  import Current from '#lib/components/Current.svelte';
   import Figure from '#lib/components/Figure.svelte';
   import Loaded from '#lib/components/Loaded.svelte';
   import Name from '#lib/components/Name.svelte';
@@ -50,7 +51,7 @@
       </td>
       <td>{formation.enrollment_policy.toLowerCase()}</td>
       <td><code>{formation.mesh_id}</code></td>
-      <td>{use && amount(use.connected)}</td>
+      <td><Current>{use && amount(use.connected)}</Current></td>
       <td>{use && amount(use.certificates.used)}</td>
       <td>{amount(use?.documents.used ?? formation.documents)}</td>
     {/snippet}

@@ -2,7 +2,7 @@
   import { to } from '#lib/address.ts';
   import { read } from '#lib/api/cache.ts';
   import { promoteMember, removeMember, transferLeadership } from '#lib/cluster/acts.ts';
-  import { memberTone, stopVerdict } from '#lib/cluster/members.ts';
+  import { memberState, stopVerdict } from '#lib/cluster/members.ts';
   import Empty from '#lib/components/Empty.svelte';
   import Figure from '#lib/components/Figure.svelte';
   import Heading from '#lib/components/Heading.svelte';
@@ -65,7 +65,7 @@
         <Part title="Membership">
           <dl class="panel">
             <dt>Role</dt>
-            <dd><State tone={memberTone(node)} text={node.role} /></dd>
+            <dd><State {...memberState(cluster, node)} /></dd>
             <dt>Node ID</dt>
             <dd><Id value={node.node_id} /></dd>
             <dt>Peer address</dt>

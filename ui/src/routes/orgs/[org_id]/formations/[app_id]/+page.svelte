@@ -4,6 +4,7 @@
   import Notice from '#lib/components/Notice.svelte';
   import Part from '#lib/components/Part.svelte';
   import Time from '#lib/components/Time.svelte';
+  import { ifCurrent } from '#lib/components/tone.ts';
   import Completeness from '#lib/formations/Completeness.svelte';
   import FurtherSettings from '#lib/formations/FurtherSettings.svelte';
   import Links from '#lib/formations/Links.svelte';
@@ -20,7 +21,7 @@
 </script>
 
 <div class="figures">
-  <Figure label="Connected" used={use?.connected} /><Figure
+  <Figure label="Connected" used={ifCurrent(use?.connected)} /><Figure
     label="Waiting for approval"
     used={use?.waiting}
   /><Figure label="Devices" {...use?.certificates} /><Figure label="Documents" {...use?.documents} />

@@ -10,6 +10,7 @@
   import State from '#lib/components/State.svelte';
   import Table from '#lib/components/Table.svelte';
   import Time from '#lib/components/Time.svelte';
+  import LastContact from '#lib/devices/LastContact.svelte';
   import {
     certificateState,
     certificatePage,
@@ -75,11 +76,7 @@
       <td><a href={certificatePage(params, device.node_id)}><Name text={device.node_id} /></a></td>
       <td><State {...certificateState(device, connection.now)} /></td>
       <td>
-        {#if device.connected}
-          now
-        {:else}
-          <Time at={device.last_seen} only="age" />
-        {/if}
+        <LastContact isConnected={device.connected} at={device.last_seen} only="age" />
       </td>
       <td>
         {const backlog = $derived(backlogs.get(device.public_key))}

@@ -1,7 +1,7 @@
 <script lang="ts">
   import { untrack } from 'svelte';
   import { page } from '$app/state';
-  import { numberParam, param, pickParams, setParams } from '#lib/address.ts';
+  import { numberParam, param, pickParams } from '#lib/address.ts';
   import { read } from '#lib/api/cache.ts';
   import { connection } from '#lib/api/connection.svelte.ts';
   import { type Schemas, urlOf } from '#lib/api/routes.ts';
@@ -20,6 +20,7 @@
   import KeepVersionsHint from '#lib/documents/KeepVersionsHint.svelte';
   import QueryWarnings from '#lib/documents/QueryWarnings.svelte';
   import { clockParam, hasDeviceTime } from '#lib/documents/clock.ts';
+  import { withZones } from '#lib/documents/filter-times.ts';
   import { readKeptMs } from '#lib/formations/policies.ts';
   import MapView from '#lib/map/MapView.svelte';
   import SelectedUnit from '#lib/map/SelectedUnit.svelte';
@@ -78,12 +79,15 @@
     ),
   );
 
-  const tails = $derived(
-    new Tails(
+  const erasures = $derived(query.result?.erasures);
+  const tails = $derived.by(() => {
+    // After an erasure, the tails are read again.
+    void erasures;
+    return new Tails(
       untrack(() => formation),
       clock,
-    ),
-  );
+    );
+  });
   $effect(() => {
     const [current, latest] = [tails, units];
     untrack(() => current.extend(latest));
@@ -112,6 +116,9 @@
   });
   const trail = $derived(unitsOf(versions?.result?.pages.flat() ?? [], clock).toReversed());
 
+  /** On a phone, the further filters would push the map out of the window. */
+  let showsAllFilters = $state(['selector', 'prefix', 'collection', 'stale', 'clock'].some(param));
+
   /** The keys of a cluster that no zoom separates. The table then lists only these. */
   let stacked = $state.raw<Set<string>>();
   let list = $state<HTMLElement>();
@@ -129,24 +136,29 @@
 
 <!-- A second row of filters would push the slider below the window. -->
 <div class="row filters" style:--long-filter-width="140px">
-  <Filter name="filter" label="Filter" placeholder="battery < 20, then Enter" onEnter />
-  {#if session.may('certificate:read', formation)}
-    <Filter name="selector" label="Devices" placeholder={SELECTOR_EXAMPLE} onEnter />
-  {/if}
-  <Filter name="prefix" label="Key prefix" />
-  <Filter name="collection" label="Collection" choices={[['', 'all'], ...collections]} />
-  <Filter
-    name="stale"
-    label="Stale after"
-    choices={[
-      ['60000', '1 min'],
-      ['', '10 min'],
-      ['3600000', '1 h'],
-      [String(DAY_MS), '1 d'],
-    ]}
-  />
-  <Filter name="at" label="As of ({zoneName()})" time />
-  <ClockFilter isRelevant={isTimed} />
+  <Filter name="filter" label="Filter" placeholder="battery < 20, then Enter" onEnter convert={withZones} />
+  <button class="more" aria-expanded={showsAllFilters} onclick={() => (showsAllFilters = !showsAllFilters)}>
+    More filters
+  </button>
+  <div class={['further', { 'wide-only': !showsAllFilters }]}>
+    {#if session.may('certificate:read', formation)}
+      <Filter name="selector" label="Devices" placeholder={SELECTOR_EXAMPLE} onEnter />
+    {/if}
+    <Filter name="prefix" label="Key prefix" />
+    <Filter name="collection" label="Collection" choices={[['', 'all'], ...collections]} />
+    <Filter
+      name="stale"
+      label="Stale after"
+      choices={[
+        ['60000', '1 min'],
+        ['', '10 min'],
+        ['3600000', '1 h'],
+        [String(DAY_MS), '1 d'],
+      ]}
+    />
+    <Filter name="at" label="As of ({zoneName()})" time />
+    <ClockFilter isRelevant={isTimed} />
+  </div>
 </div>
 {#if query.problem}<Failure problem={query.problem} />{/if}
 {#if query.result}
@@ -164,7 +176,6 @@
     summary={query.result.url === url ? `${counted(units.length, 'document')} on the map` : 'Loading…'}
     {now}
     {staleMs}
-    onselect={({ key }) => setParams({ unit: key === document_id ? '' : key })}
     onstack={listOnly}
   >
     {#snippet details()}
@@ -218,3 +229,17 @@
 {:else if !query.problem}
   <Skeleton />
 {/if}
+
+<style>
+  .further:not(.wide-only) {
+    display: contents;
+  }
+  @media (width >= 760px) {
+    .further {
+      display: contents;
+    }
+    .more {
+      display: none;
+    }
+  }
+</style>

@@ -2,6 +2,7 @@
   import { numberParam, param, pickParams } from '#lib/address.ts';
   import { read } from '#lib/api/cache.ts';
   import { urlOf } from '#lib/api/routes.ts';
+  import Export from '#lib/components/Export.svelte';
   import Filter from '#lib/components/Filter.svelte';
   import Name from '#lib/components/Name.svelte';
   import Table from '#lib/components/Table.svelte';
@@ -15,7 +16,6 @@
   import { cellText, deriveColumns, valueAt } from '#lib/documents/columns.ts';
   import { readMatches } from '#lib/documents/matches.ts';
   import type { Choice } from '#lib/forms/fields.ts';
-  import { requestUrl } from '#lib/root.ts';
   import { withMarks } from '#lib/text/names.ts';
   import { matches } from '#lib/text/units.ts';
 
@@ -104,15 +104,9 @@
     </p>
     <div class="row">
       {#each Object.entries(FORMATS) as [format, label] (format)}
-        <a
-          class="button"
-          href={requestUrl(
-            urlOf('/orgs/{org_id}/formations/{app_id}/query/export', params, { ...query, format }),
-          )}
-          download
-        >
+        <Export path={urlOf('/orgs/{org_id}/formations/{app_id}/query/export', params, { ...query, format })}>
           Export {label}
-        </a>
+        </Export>
       {/each}
     </div>
   </div>

@@ -10,6 +10,8 @@
   import Part from '#lib/components/Part.svelte';
   import State from '#lib/components/State.svelte';
   import Time from '#lib/components/Time.svelte';
+  import { ifCurrent } from '#lib/components/tone.ts';
+  import LastContact from '#lib/devices/LastContact.svelte';
   import { certificateState, revokeCertificate } from '#lib/devices/certificates.ts';
   import { devicePage } from '#lib/devices/presence.ts';
   import { rightsSummary } from '#lib/devices/rights.ts';
@@ -26,6 +28,7 @@
       ? read('/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/admission', params).data
       : undefined,
   );
+  const connectedSince = $derived(ifCurrent(presence?.connected_since));
 </script>
 
 <Heading title={node_id} about="Device in {formationName(params)}">
@@ -50,9 +53,12 @@
       <dl>
         <dt>State</dt>
         <dd><State {...certificateState(device, connection.now)} /></dd>
-        <dt>{presence?.connected ? 'Connected since' : 'Last seen'}</dt>
+        <dt>{connectedSince ? 'Connected since' : 'Last seen'}</dt>
         <dd>
-          {#if presence}<Time at={presence.connected_since ?? presence.last_seen} />{/if}
+          {#if connectedSince}<Time at={connectedSince} />{:else if presence}<LastContact
+              isConnected={presence.connected}
+              at={presence.last_seen}
+            />{/if}
         </dd>
         <dt>Tier</dt>
         <dd>{rightsSummary(device)}</dd>

@@ -15,6 +15,7 @@
   import Contacts from '#lib/devices/Contacts.svelte';
   import Keys from '#lib/devices/Keys.svelte';
   import Labels from '#lib/devices/Labels.svelte';
+  import LastContact from '#lib/devices/LastContact.svelte';
   import UnitPanel from '#lib/devices/UnitPanel.svelte';
   import { certificatePage, certificateState } from '#lib/devices/certificates.ts';
   import { editLabels, removeDevice } from '#lib/devices/labels.ts';
@@ -98,7 +99,7 @@
         <dd><Time at={device.since} absent="–" /></dd>
         <dt>Last contact</dt>
         <dd>
-          {#if device.state === 'connected'}now{:else}<Time at={device.last_contact} />{/if}
+          <LastContact isConnected={device.state === 'connected'} at={device.last_contact} />
         </dd>
         <dt>Contact interval</dt>
         <dd>

@@ -52,7 +52,7 @@
     urlOf(
       page.url.pathname,
       {},
-      { ...pickParams('collection', 'prefix', 'diverged', 'order', 'change'), tab },
+      { ...pickParams('collection', 'prefix', 'q', 'diverged', 'order', 'change'), tab },
     );
 </script>
 
@@ -61,7 +61,7 @@
   <div class="row">
     <Copy text={page.url.href} label="Copy link" />
     <button
-      disabled={!source.data}
+      disabled={!source.data?.content}
       onclick={() =>
         saveFile(
           markedName(`${params.document_id}.json`, read('/session/methods', {}).data?.banner?.text),
