@@ -241,6 +241,20 @@ async fn leader_is_removed_and_another_one_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn transfer_to_a_stopped_node_is_rejected_without_an_election_or_an_audit_entry() {
+    let mut cluster = Cluster::of_three().await;
+    let leader = cluster.leader().await;
+    let stopped = (leader + 1) % 3;
+    let to = Some(cluster.handle(stopped).node_id());
+    cluster.stop(stopped).await;
+    let entries = audit(&cluster.handle(leader));
+    let done = cluster.change_members(leader, MembershipCommand::Transfer { to }).await;
+    assert_eq!(rejection_code(done), code::UNREACHABLE_NODE);
+    assert_eq!(audit(&cluster.handle(leader)), entries);
+    assert_eq!(cluster.leader().await, leader);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn leadership_is_transferred_to_the_requested_node() {
     let cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;

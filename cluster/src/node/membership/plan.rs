@@ -11,7 +11,7 @@ use peat_gateway_state::outcome::{Rejection, RejectionKind, code as state_code};
 use tokio::time::Instant;
 
 use super::change::{Changes, Members, MembershipContext, Plan, record_of};
-use super::quorum::check_quorum;
+use super::quorum::{check_quorum, responds};
 use super::request::{Announcement, ChangeResult, Operation, Request};
 use super::validation::{check_cluster, rejected};
 use crate::membership::{CAUGHT_UP_ENTRIES_MAX, MembershipChanged, MembershipCommand, code};
@@ -279,6 +279,13 @@ impl Members<'_> {
                 let detail =
                     format!("node {to} is not a voter, so it can't lead; promote it first");
                 return Err(rejected(RejectionKind::Conflict, code::NOT_A_VOTER, detail));
+            }
+            // A transfer ends this term even if it fails, which reconnects every device.
+            if !responds(self.core, context, to.0).await {
+                let detail = format!(
+                    "node {to} doesn't respond, so it can't lead; start it, or choose another node"
+                );
+                return Err(rejected(RejectionKind::Conflict, code::UNREACHABLE_NODE, detail));
             }
         }
         if context.voters().len() == 1 {

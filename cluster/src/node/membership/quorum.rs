@@ -21,15 +21,7 @@ pub(super) async fn check_quorum(
     context: &MembershipContext,
     voters: &BTreeSet<u64>,
 ) -> Result<(), String> {
-    let queries = voters.iter().map(|node| async move {
-        if *node == core.node_id().0 {
-            return true;
-        }
-        let Some(member) = context.member(*node) else { return false };
-        let peer = core.peers.peer(*node, &member.peer_address);
-        let response = tokio::time::timeout(RESPONSE_TIMEOUT, status::query(&peer)).await;
-        matches!(response, Ok(Ok(_)))
-    });
+    let queries = voters.iter().map(|node| responds(core, context, *node));
     let reachable = join_all(queries).await.into_iter().filter(|responded| *responded).count();
     let needed = voters.len() / 2 + 1;
     if reachable >= needed && !voters.is_empty() {
@@ -40,4 +32,15 @@ pub(super) async fn check_quorum(
          cluster would become unavailable",
         voters.len()
     ))
+}
+
+/// Whether a member responds now.
+pub(super) async fn responds(core: &Core, context: &MembershipContext, node: u64) -> bool {
+    if node == core.node_id().0 {
+        return true;
+    }
+    let Some(member) = context.member(node) else { return false };
+    let peer = core.peers.peer(node, &member.peer_address);
+    let response = tokio::time::timeout(RESPONSE_TIMEOUT, status::query(&peer)).await;
+    matches!(response, Ok(Ok(_)))
 }
