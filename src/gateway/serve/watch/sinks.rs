@@ -165,7 +165,7 @@ fn tenant_problems(sample: &SinkSample) -> Vec<TenantProblem> {
     let name = sink.name.as_deref().unwrap_or(id.as_str());
     let lasting = Condition::lasting(state, cursor, warning.is_some(), unix_ms());
     let failure = cursor.last_failure.as_ref();
-    // The list shows a failure immediately, but notifiers wait, because most failures pass.
+    // The list shows a failure immediately, and each notifier waits for its own delay.
     let condition = lasting.or_else(|| (state == SinkState::Waiting).then_some(Condition::Failing));
     let mut ending = Problem::new(ProblemKind::SINKS, String::new()).about(format!("{id}/"));
     ending.details.ending =
@@ -188,7 +188,6 @@ fn tenant_problems(sample: &SinkSample) -> Vec<TenantProblem> {
         problem.details.since =
             sink.halt.map(|halt| halt.since).or_else(|| failure.map(|failure| failure.since));
         problem.details.is_critical = matches!(state, SinkState::Suspended | SinkState::Off);
-        problem.details.quiet_until = if lasting.is_some() { 0 } else { u64::MAX };
         problem
     });
     let ending = Some(ending).filter(|ending| ending.details.ending.is_some());

@@ -25,6 +25,8 @@ pub(super) struct Tracker {
     leading_since: u64,
     /// When each problem that isn't open yet appeared.
     appeared: BTreeMap<Identity, u64>,
+    /// The open problems that this leader has raised.
+    raised: BTreeSet<Identity>,
     /// When each open problem disappeared.
     disappeared: BTreeMap<Identity, u64>,
     /// When the last message about problems was due.
@@ -36,6 +38,7 @@ impl Tracker {
         Self {
             leading_since,
             appeared: BTreeMap::new(),
+            raised: BTreeSet::new(),
             disappeared: BTreeMap::new(),
             changed_at: None,
         }
@@ -76,9 +79,9 @@ impl Tracker {
                 continue;
             }
             let gone_at = disappeared.get(&id).copied().unwrap_or(now);
+            let is_inherited = problem.since < self.leading_since && !self.raised.contains(&id);
+            let is_unsettled = is_inherited && now < self.leading_since + SETTLE_MS;
             self.disappeared.insert(id, gone_at);
-            let is_unsettled =
-                problem.since < self.leading_since && now < self.leading_since + SETTLE_MS;
             let mut problem = problem.clone();
             match ending(&problem) {
                 _ if now < gone_at + delay_ms || is_unsettled => open.push(problem),
@@ -99,7 +102,10 @@ impl Tracker {
             .filter(|(_, since)| now >= **since + delay_ms);
         let mut lasting = lasting.map(|(problem, since)| {
             let mut problem = problem.clone();
-            problem.since = *since;
+            // A problem may know that it began before this leader saw it.
+            if !(1..*since).contains(&problem.since) {
+                problem.since = *since;
+            }
             problem
         });
         open.extend(lasting.by_ref().take(NOTIFIED_PROBLEMS_MAX.saturating_sub(open.len())));
@@ -115,9 +121,11 @@ impl Tracker {
         }
         let identities =
             |all: &[NotifiedProblem]| all.iter().map(identity).collect::<BTreeSet<_>>();
-        if identities(&open) != identities(&notifier.open)
-            && self.changed_at.is_none_or(|at| now >= at + delay_ms)
-        {
+        let before = identities(&notifier.open);
+        let after = identities(&open);
+        if after != before && self.changed_at.is_none_or(|at| now >= at + delay_ms) {
+            self.raised.retain(|id| after.contains(id));
+            self.raised.extend(after.difference(&before).cloned());
             self.changed_at = Some(now);
             return Some([open, ended].concat());
         }
