@@ -2,7 +2,9 @@
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
-use peat_gateway_api_types::query::{DocumentKeyQuery, ErasureQuery, PageQuery, ScopeQuery};
+use peat_gateway_api_types::query::{
+    DocumentKeyQuery, DryRunQuery, ErasureQuery, PageQuery, ScopeQuery,
+};
 use peat_gateway_api_types::{
     ApplicationKeyBody, ApplicationKeyView, DocumentStatus, DocumentTotalsView, PoliciesBody,
     PoliciesView, Resolution, SinkDecoding,
@@ -42,7 +44,7 @@ async fn get_policies(
     Ids((org, app)): Ids<(String, String)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<PoliciesView> {
-    Ok(tagged(api.service.documents.policies(&request.call, (&org, &app)).await?))
+    Ok(tagged(api.service.documents.policies(&request.call, &org, &app).await?))
 }
 
 /// Replaces a formation's collection policies. They apply to the stored documents too. Policies that may delete any of
@@ -51,19 +53,24 @@ async fn get_policies(
     put,
     path = "/orgs/{org_id}/formations/{app_id}/policies",
     tag = "documents",
+    params(DryRunQuery),
     request_body = PoliciesBody,
     responses((status = 200, body = PoliciesView))
 )]
 async fn set_policies(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    request: WriteRequest<Body<PoliciesBody>>,
+    WriteRequestWithQuery(request, query): WriteRequestWithQuery<Body<PoliciesBody>, DryRunQuery>,
 ) -> HandlerResult<PoliciesView> {
     let call = &request.call;
     let revision = request.expected_revision;
-    Ok(tagged(
-        api.service.documents.set_policies(call, (&org, &app), revision, &request.body.0).await?,
-    ))
+    let Body(body) = &request.body;
+    let documents = &api.service.documents;
+    if query.dry_run == Some(true) {
+        let reply = documents.preview_policies(call, &org, &app, revision, body).await?;
+        return Ok(ApiResponse::of(reply, |view| view));
+    }
+    Ok(tagged(documents.set_policies(call, &org, &app, revision, body).await?))
 }
 
 fn tagged(reply: Reply<PoliciesView>) -> ApiResponse<PoliciesView> {

@@ -14,7 +14,7 @@ use utoipa_axum::routes;
 use super::Api;
 use super::deletion::{Deletion, delete};
 use super::paging::{Paging, cursor_after};
-use super::request::{Body, Ids, ReadRequest, WriteRequest};
+use super::request::{Body, Ids, ReadRequest, WriteRequest, WriteRequestWithQuery};
 use super::response::{ApiResponse, HandlerResult};
 use super::selection::{ROWS_MAX, Selection};
 
@@ -99,22 +99,29 @@ async fn get_organization(
     patch,
     path = "/orgs/{org_id}",
     tag = "organizations",
+    params(DryRunQuery),
     request_body = OrganizationPatch,
     responses((status = 200, body = OrganizationView))
 )]
 async fn update_organization(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    request: WriteRequest<Body<OrganizationPatch>>,
+    WriteRequestWithQuery(request, query): WriteRequestWithQuery<
+        Body<OrganizationPatch>,
+        DryRunQuery,
+    >,
 ) -> HandlerResult<OrganizationView> {
     let Body(OrganizationPatch { display_name, quotas }) = request.body;
     let quotas = quotas.unwrap_or_default().into();
-    let reply = api
-        .service
-        .organizations
-        .update(&request.call, &org, request.expected_revision, display_name, quotas)
-        .await?;
-    Ok(respond(reply))
+    let organizations = &api.service.organizations;
+    let call = &request.call;
+    let revision = request.expected_revision;
+    if query.dry_run == Some(true) {
+        let reply =
+            organizations.preview_update(call, &org, revision, display_name, quotas).await?;
+        return Ok(ApiResponse::of(reply, |view| view));
+    }
+    Ok(respond(organizations.update(call, &org, revision, display_name, quotas).await?))
 }
 
 /// Deletes an organization with its formations, sinks, documents and journal. Its audit chain is retained.

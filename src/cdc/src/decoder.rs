@@ -8,6 +8,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use peat_gateway_crypto::sha256;
 use peat_gateway_mesh::decode::{self, ApplicationKey, DecryptError};
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ids::AppId;
@@ -41,6 +42,13 @@ impl Decoder {
         fingerprint: [u8; 32],
     ) -> Self {
         Self { decoding, keys, fingerprint, withheld: Mutex::default() }
+    }
+
+    /// Starts the fingerprint of a decoder. The application keys follow, if it decrypts.
+    pub(crate) fn fingerprint_of(decoding: Decoding) -> sha256::Hasher {
+        let mut inputs = sha256::Hasher::new();
+        inputs.update([u8::from(decoding.records), u8::from(decoding.decrypt)]);
+        inputs
     }
 
     pub(crate) fn is_on(&self) -> bool {

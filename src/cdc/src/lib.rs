@@ -103,7 +103,7 @@ pub use retry::retry_delay;
 pub use sinks::file::retention::expire_files;
 pub use snapshot::document as document_snapshot;
 pub use startup::run;
-pub use warnings::{gap_warnings, sink_warnings};
+pub use warnings::{gap_warnings, sink_warnings, warning_remedies};
 
 fn milliseconds(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use peat_gateway_crypto::sha256;
 use peat_gateway_mesh::decode::ApplicationKey;
 use peat_gateway_state::command::CoverageUpdate;
 use peat_gateway_state::record::{Cursor, Sink};
@@ -185,8 +184,7 @@ fn restored_backlog(
 async fn decoder<J: Journal>(journal: &J, sink: &Sink) -> Result<Decoder, OpenError> {
     let decoding = journal.decoding(sink)?;
     let mut keys = BTreeMap::new();
-    let mut inputs = sha256::Hasher::new();
-    inputs.update([u8::from(decoding.records), u8::from(decoding.decrypt)]);
+    let mut inputs = Decoder::fingerprint_of(decoding);
     if decoding.decrypt {
         let formations =
             query::formations(journal.view().as_ref(), &sink.org_id, None, usize::MAX)?;

@@ -1,5 +1,5 @@
-//! Reads a sink's latest deliveries back from the journal. No copy of them is stored: the sink's cursor, skips and dead
-//! letters determine which events it delivered, and its renderer builds them again.
+//! Reads a sink's latest deliveries back from the journal. No copy of them is stored: the sink's cursor, periods, skips and
+//! dead letters determine which events it delivered, and its renderer builds them again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use super::batch::Source;
 use super::coverage;
 use super::decoder::Decoder;
 use super::render::Renderer;
-use super::sinks::Invalid;
 use super::sinks::credentials::SinkCredentials;
+use super::sinks::{Invalid, Settings};
 
 /// Maximum number of events to return.
 const EVENTS_MAX: usize = 50;
@@ -46,6 +46,8 @@ struct Deliveries<'v> {
     source: Source,
     cursor: Cursor,
     coverage: Coverage,
+    /// The events up to this sequence may have been sent in another form than the renderer's.
+    reformatted_through: u64,
 }
 
 /// Returns the latest events that a sink has delivered, newest first. Only the hash key of `credentials` is used.
@@ -58,17 +60,23 @@ pub fn recent_events(
     credentials: &SinkCredentials,
 ) -> Result<RecentEvents, RecentError> {
     let mut decoding = query::sink_decoding(view, &sink.org_id, &sink.sink_id)?;
+    let coverage = coverage::current(view, sink)?;
+    let settings = Settings::read(&sink.sink_type)?;
+    let fingerprint = Decoder::fingerprint_of(decoding).finish();
+    let format = coverage::format_fingerprint(sink, &settings, credentials, fingerprint);
+    // A new format is recorded when delivery starts with it, which a paused sink hasn't done.
+    let is_unrecorded = !decoding.decrypt && coverage.format.is_some_and(|old| old != format);
+    let reformatted_through = if is_unrecorded { u64::MAX } else { coverage.reformatted_through };
     // The sink's permission to decrypt isn't the reader's.
     decoding.decrypt = false;
-    let decoder = Decoder::new(decoding, BTreeMap::new(), [0; 32]);
-    let mut renderer = Renderer::new(sink, credentials, decoder)?;
-    let coverage = coverage::current(view, sink)?;
-    renderer.reformatted_through = coverage.reformatted_through;
+    let decoder = Decoder::new(decoding, BTreeMap::new(), fingerprint);
+    let renderer = Renderer::new(sink, credentials, decoder)?;
     let deliveries = Deliveries {
         view,
         source: Source { sink: sink.clone(), renderer: Arc::new(renderer) },
         cursor: query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default(),
         coverage,
+        reformatted_through,
     };
     Ok(deliveries.latest()?)
 }
@@ -80,7 +88,9 @@ impl Deliveries<'_> {
         let bounds = query::journal_bounds(self.view, org)?;
         let started_after = self.cursor.origin.unwrap_or(0);
         let replaced_by_snapshots = self.cursor.by_content_through.unwrap_or(0);
-        let floor = bounds.trimmed.max(started_after).max(replaced_by_snapshots);
+        let maybe_discarded = self.coverage.discarded_through.unwrap_or(0);
+        let floor =
+            bounds.trimmed.max(started_after).max(replaced_by_snapshots).max(maybe_discarded);
         let mut through = self.cursor.highest().min(bounds.last);
         let mut window = WINDOW_EVENTS_MAX;
         let mut examined_events = 0;
@@ -124,6 +134,7 @@ impl Deliveries<'_> {
         };
         if !self.source.wants(stored)
             || !self.cursor.covers(*sequence)
+            || !self.was_in_period(stored)
             || self.coverage.skips.iter().any(is_skipped)
             || query::is_content_deleted(
                 self.view,
@@ -141,6 +152,24 @@ impl Deliveries<'_> {
         Ok(letter.is_none() && discard.is_none_or(|(discarded, _)| discarded < *sequence))
     }
 
+    /// Whether delivery has passed an event with a filter that wanted it. A backfill removes the skips of events that were
+    /// never sent, but leaves the periods.
+    fn was_in_period(&self, stored: &JournaledEvent) -> bool {
+        let JournaledEvent { sequence, event } = stored;
+        let Some(periods) = &self.coverage.periods else { return true };
+        periods.all().any(|period| {
+            // A period from the very start may have begun with snapshots, and only the cursor records where those end.
+            let is_former = period.through != u64::MAX;
+            let after =
+                if is_former && period.after == 0 { period.first_head } else { period.after };
+            let is_wanted = match event.kind {
+                EventKind::Presence => period.filter.has_formation(&event.app_id),
+                kind => period.filter.matches(&event.app_id, &event.document, kind),
+            };
+            is_wanted && after < *sequence && *sequence <= period.through
+        })
+    }
+
     fn describe(&self, stored: &JournaledEvent) -> RecentEvent {
         let JournaledEvent { sequence, event } = stored;
         let renderer = &self.source.renderer;
@@ -150,8 +179,10 @@ impl Deliveries<'_> {
         row.document_id = event.document.to_string();
         row.kind = event.kind.word().to_owned();
         row.timestamp_ms = event.observed_at;
-        row.reformatted = (self.coverage.skips.iter())
-            .any(|skip| skip.reason == SkipReason::Reformatted && contains(skip, *sequence));
+        row.reformatted = *sequence <= self.reformatted_through;
+        if row.reformatted {
+            return row;
+        }
         // Redaction needs the whole document to tell which fields a patch touches.
         if event.kind == EventKind::Presence || !renderer.lacks_images(event) {
             let body = renderer.delivery(stored, false).body;

@@ -85,6 +85,30 @@ pub fn sink_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, Read
     Ok(warnings)
 }
 
+/// Names the requests that end the warnings about what a sink's destination lacks or still has.
+///
+/// # Errors
+/// The state can't be read.
+pub fn warning_remedies(
+    view: &dyn Reader,
+    sink: &Sink,
+    record: &Coverage,
+) -> Result<Vec<&'static str>, ReadError> {
+    let mut remedies = Vec::new();
+    let has_gaps = record.skips.iter().any(|skip| !skip.is_accepted);
+    if has_gaps || record.withheld.iter().flatten().any(|one| !one.is_accepted) {
+        remedies.push("backfill");
+    }
+    if record.differences.as_ref().is_some_and(|known| !known.is_accepted) {
+        remedies.push("repair");
+    }
+    let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
+    if !remedies.is_empty() || cursor.missed.is_some() || erasures::warning(view, sink)?.is_some() {
+        remedies.push("dismiss");
+    }
+    Ok(remedies)
+}
+
 /// Warns that a sink has missed events, or is halted and soon will.
 fn journal_warning(view: &dyn Reader, sink: &Sink) -> Result<Option<String>, ReadError> {
     let org = &sink.org_id;

@@ -21,10 +21,10 @@ const COLUMNS: &[Column] = columns! { AffectedDevice:
     ("LAST SEEN", last_seen),
 };
 
-/// The option of commands that can disconnect devices.
+/// The option of commands that show their effects, and ask before they continue.
 #[derive(Args, Debug)]
-pub(super) struct Confirm {
-    /// Don't ask before disconnecting devices
+pub struct Confirm {
+    /// Don't ask for confirmation
     #[arg(long, short)]
     pub(super) yes: bool,
 }
@@ -40,7 +40,11 @@ impl Confirm {
             Ok(devices) => self.devices(items(devices.json())),
             // The gateway may predate the preview, or the caller's role may allow only the action.
             Err(error) if matches!(exit_of(&error), Exit::NotFound | Exit::Forbidden) => Ok(false),
-            Err(error) => Err(error.into()),
+            // An incident may be why the preview fails, so it must not prevent a revocation.
+            Err(error) => {
+                eprintln!("warning: could not list the devices that this disconnects: {error}");
+                ask(self.yes).map(|_| false)
+            }
         }
     }
 

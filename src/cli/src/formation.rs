@@ -15,13 +15,13 @@ use serde_json::Value;
 
 use super::confirm::Confirm;
 use super::declarative::show;
+use super::dry_run::DryRun;
 use super::fields::{columns, field};
 use super::formation_credentials::{credentials, gateway_id};
 use super::genesis_file::read_genesis;
 use super::input::one_of;
 use super::leading::{FormationArgument, FormationFilter};
 use super::output::Column;
-use super::overview::DryRun;
 use super::{
     Connection, Context, Failure, completeness, decoding, durations, links, output, peat_node,
     policy, rotation,

@@ -4,7 +4,7 @@ use peat_gateway_api_types::query::FormationDeletionQuery;
 use peat_gateway_client::requests;
 
 use crate::confirm::{self, Confirm};
-use crate::overview::DryRun;
+use crate::dry_run::DryRun;
 use crate::{Context, Exit, Failure};
 
 /// Deletes a formation.
@@ -25,7 +25,7 @@ pub(crate) async fn run(
         request =
             request.query(&FormationDeletionQuery { dry_run: None, send_deletions: Some(true) });
     }
-    let documents = match dry_run.delete_confirmed(context, request, confirm).await {
+    let documents = match dry_run.delete(context, request, confirm).await {
         Ok(_) if send_deletions => return Ok(()),
         Ok(removed) => removed.map_or(0, |removed| removed.documents),
         Err(failure) if send_deletions && !dry_run.is_set() && failure.exit() == Exit::NotFound => {

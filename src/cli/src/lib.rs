@@ -27,6 +27,7 @@ mod device_time;
 mod document;
 mod document_erasure;
 mod document_query;
+mod dry_run;
 mod durations;
 mod enrollment;
 pub mod examples;

@@ -10,11 +10,11 @@ use peat_gateway_config::Process;
 use serde_json::json;
 
 use super::confirm::Confirm;
+use super::dry_run::{self, DryRun};
 use super::fields::{columns, field};
 use super::history::{self, Limits};
 use super::leading::{self, OrgArgument};
 use super::output::Column;
-use super::overview::DryRun;
 use super::{Connection, Context, Failure, Format, amount, org_move, output};
 
 const NEW_ID_HELP: &str =
@@ -65,6 +65,10 @@ enum Verb {
         /// Fail unless the current revision matches
         #[arg(long, value_name = "REVISION")]
         if_match: Option<u64>,
+        #[command(flatten)]
+        dry_run: DryRun,
+        #[command(flatten)]
+        confirm: Confirm,
     },
     /// Show the size of the document history, and its retention
     History {
@@ -174,9 +178,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Move(verb) => return org_move::run(&context, verb).await,
         Verb::Usage { org } => return usage(&context, &org.id).await,
         Verb::Get { org } => requests::get_organization(org.id),
-        Verb::Update { org, display_name, quotas, if_match } => {
+        Verb::Update { org, display_name, quotas, if_match, dry_run, confirm } => {
             let patch = OrganizationPatch { display_name, quotas: quotas.patch() };
-            requests::update_organization(org.id, &patch).if_match(if_match)
+            let request = requests::update_organization(org.id, &patch).if_match(if_match);
+            if dry_run.is_set() {
+                return dry_run::print(&context, request).await;
+            }
+            if patch.quotas.is_some() {
+                dry_run::confirm_effects(&context, request.clone(), &confirm).await?;
+            }
+            request
         }
         Verb::History { org } => return history::show(&context, &org.id).await,
         Verb::SetRetention { org, limits, merge, if_match, yes } => {
@@ -196,7 +207,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Delete { org, if_match, dry_run, confirm } => {
             let request = requests::delete_organization(org.id).if_match(if_match);
-            return dry_run.delete_confirmed(&context, request, &confirm).await.map(drop);
+            return dry_run.delete(&context, request, &confirm).await.map(drop);
         }
     };
     context.show(request, COLUMNS).await
@@ -218,6 +229,8 @@ async fn usage(context: &Context, org: &str) -> Result<(), Failure> {
             quotas.map(|(name, quota)| json!([name, app, used.json(quota), allowed.json(quota)])),
         );
     }
+    let undelivered = field!(Usage: undelivered_journal_bytes);
+    rows.push(json!([undelivered.name(), null, undelivered.json(&usage), null]));
     context
         .print_rows(&[("QUOTA", "/0"), ("FORMATION", "/1"), ("USED", "/2"), ("LIMIT", "/3")], &rows)
 }

@@ -1,19 +1,18 @@
-//! `search` and `watch`, and the `--dry-run` option of deletions.
+//! `search` and `watch`.
 
 use clap::Args;
 use clap::builder::TypedValueParser;
+use peat_gateway_api_types::SearchHit;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
-use peat_gateway_api_types::query::{DryRunQuery, SearchQuery, Topic, Topics, WatchQuery};
-use peat_gateway_api_types::{DeletionPreview, SearchHit};
-use peat_gateway_client::{Request, requests};
+use peat_gateway_api_types::query::{SearchQuery, Topic, Topics, WatchQuery};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
 use serde_json::Value;
 
-use super::confirm::Confirm;
-use super::fields::{columns, field};
+use super::fields::columns;
 use super::input::one_of;
 use super::output::Column;
-use super::{Connection, Context, Exit, Failure, exit_of, output};
+use super::{Connection, Exit, Failure, output};
 
 /// Arguments of `search`.
 #[derive(Args, Debug)]
@@ -47,17 +46,6 @@ const HITS: &[Column] = columns! { SearchHit:
     ("ORG", org_id),
     ("FORMATION", app_id),
     ("PATH", path),
-};
-
-const REMOVAL: &[Column] = columns! { DeletionPreview:
-    ("FORMATIONS", formations),
-    ("CERTIFICATES", certificates),
-    ("TOKENS", tokens),
-    ("PENDING DEVICES", waiting_devices),
-    ("DOCUMENTS", documents),
-    ("SINKS", sinks),
-    ("DEAD LETTERS", dead_letters),
-    ("UNDELIVERED EVENTS", undelivered_events),
 };
 
 /// Prints the search results.
@@ -97,58 +85,4 @@ fn read_message(text: &str) -> Option<Value> {
     Some(
         serde_json::json!({ "event": field("event:")?, "index": json("id:")?, "data": json("data:")? }),
     )
-}
-
-const DRY_RUN: DryRunQuery = DryRunQuery { dry_run: Some(true) };
-
-/// The `--dry-run` option of delete commands.
-#[derive(Args, Debug)]
-pub(super) struct DryRun {
-    /// Show what would be removed without deleting anything
-    #[arg(long)]
-    dry_run: bool,
-}
-
-impl DryRun {
-    pub(super) fn is_set(&self) -> bool {
-        self.dry_run
-    }
-
-    /// Sends a delete request, or prints what it would remove.
-    pub(super) async fn delete(
-        &self,
-        context: &Context,
-        request: Request<Option<DeletionPreview>>,
-    ) -> Result<(), Failure> {
-        if self.dry_run {
-            return context.show(request.query(&DRY_RUN), REMOVAL).await;
-        }
-        context.client.send(request).await?;
-        Ok(())
-    }
-
-    /// Like [`DryRun::delete`], but first asks whether to disconnect the devices that are affected. Returns what
-    /// was removed, if that is known.
-    pub(super) async fn delete_confirmed(
-        &self,
-        context: &Context,
-        request: Request<Option<DeletionPreview>>,
-        confirm: &Confirm,
-    ) -> Result<Option<DeletionPreview>, Failure> {
-        let mut removed = None;
-        if !self.dry_run {
-            match context.client.send(request.clone().query(&DRY_RUN)).await {
-                Ok(preview) => {
-                    confirm.devices(
-                        field!(DeletionPreview: connected_devices).items(preview.json()),
-                    )?;
-                    removed = preview.decode().ok().flatten();
-                }
-                // The first release has no dry run, and rejects the parameter.
-                Err(error) if exit_of(&error) == Exit::Rejected => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        self.delete(context, request).await.map(|()| removed)
-    }
 }

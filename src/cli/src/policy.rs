@@ -7,6 +7,7 @@ use peat_gateway_client::requests;
 use peat_gateway_state::record::{CollectionPolicy, may_remove_more};
 use serde_json::{Map, Value, json};
 
+use super::dry_run::{self, DryRun};
 use super::leading::FormationArgument;
 use super::output::Format;
 use super::{Context, Exit, Failure, confirm, durations, input, output};
@@ -29,11 +30,15 @@ pub(crate) enum Verb {
         /// Don't ask for confirmation
         #[arg(short, long)]
         yes: bool,
+        #[command(flatten)]
+        dry_run: DryRun,
     },
     /// Switch on or off what applies beneath the policies: the version fields of Peat's types, and `_deleted`
     Defaults {
         #[command(flatten)]
         target: FormationArgument<Switch>,
+        #[command(flatten)]
+        dry_run: DryRun,
     },
     /// Add Peat's own policies, so that beacons and platforms expire, and deleted documents lose their history
     Preset {
@@ -42,6 +47,8 @@ pub(crate) enum Verb {
         /// Don't ask for confirmation
         #[arg(short, long)]
         yes: bool,
+        #[command(flatten)]
+        dry_run: DryRun,
     },
 }
 
@@ -92,6 +99,8 @@ pub(crate) struct Set {
     /// Don't ask for confirmation
     #[arg(short, long)]
     yes: bool,
+    #[command(flatten)]
+    dry_run: DryRun,
 }
 
 #[derive(Args, Debug)]
@@ -149,7 +158,15 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
         Verb::Set(Set { target, .. })
         | Verb::Update(Update { set: Set { target, .. }, .. })
         | Verb::Remove { target, .. } => target.id(),
-        Verb::Defaults { target } => target.id(),
+        Verb::Defaults { target, .. } => target.id(),
+    };
+    let is_dry_run = match &verb {
+        Verb::List { .. } => false,
+        Verb::Set(Set { dry_run, .. })
+        | Verb::Update(Update { set: Set { dry_run, .. }, .. })
+        | Verb::Remove { dry_run, .. }
+        | Verb::Defaults { dry_run, .. }
+        | Verb::Preset { dry_run, .. } => dry_run.is_set(),
     };
     let response = context.client.send(requests::get_policies(org, &app)).await?;
     let stored = response.decode()?;
@@ -158,11 +175,11 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
     let is_confirmed = match verb {
         Verb::List { .. } => return print(context, &stored),
         Verb::Preset { yes, .. } => yes,
-        Verb::Defaults { target } => {
+        Verb::Defaults { target, .. } => {
             body.peat_defaults = Some(target.operands.state.eq_ignore_ascii_case("on"));
             true
         }
-        Verb::Remove { target, yes } => {
+        Verb::Remove { target, yes, .. } => {
             let Collection { collection } = target.operands;
             let at = body.policies.iter().position(|rule| rule.collection == collection);
             let missing = || {
@@ -212,21 +229,23 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
         }
     };
     input::stored_setting::<Vec<PolicyRule>>(&response.json()["policies"])?;
+    let request = requests::set_policies(org, &app, &body).if_match(Some(stored.revision));
+    if is_dry_run {
+        return dry_run::print(context, request).await;
+    }
     if deletes_more(&stored.policies, &body) {
-        eprintln!(
-            "This applies to the stored documents of {app} too, and deletes the documents or the kept versions that it covers."
-        );
+        eprintln!("This applies to the stored documents of {app} too.");
         let new = body.to_policies().unwrap_or_default().into_iter().map(PolicyRule::from);
         for rule in new.filter(|rule| !stored.policies.contains(rule)) {
             for limit in age_limits(&rule) {
                 eprintln!("  {}: {limit}", replace_invisible(&rule.collection));
             }
         }
+        dry_run::show_effects(context, request.clone()).await?;
         confirm::require(is_confirmed)?;
     } else if resets_options {
         confirm::ask(is_confirmed)?;
     }
-    let request = requests::set_policies(org, &app, &body).if_match(Some(stored.revision));
     print(context, &context.client.call(request).await?)
 }
 

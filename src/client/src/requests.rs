@@ -47,7 +47,7 @@ operations! {
     check_access(): POST "/access/check" body AccessQuestion => AccessVerdict;
     list_roles(): GET "/access/roles" => Vec<AccessRoleView>;
     list_sessions(): GET "/access/sessions" => Vec<OpenSessionView>;
-    end_session(session_id): DELETE "/access/sessions/{session_id}" => ();
+    end_session(session_id): DELETE "/access/sessions/{session_id}" => Option<DeletionPreview>;
     offboard_person(): POST "/access/offboardings" body OffboardingBody => OffboardingView;
     list_created_tokens(): GET "/access/enrollment-tokens" => Vec<TokenView>;
     get_scim_trust(provider): GET "/access/scim/{provider}/trust" => ScimTrust;
@@ -59,6 +59,7 @@ operations! {
     create_api_token(): POST "/access/tokens" body ApiTokenBody => ApiTokenView;
     delete_api_token(api_token_id): DELETE "/access/tokens/{api_token_id}" => ();
     rotate_api_token(api_token_id): POST "/access/tokens/{api_token_id}/rotate" body ApiTokenRotation => ApiTokenView;
+    list_own_approvals(): GET "/approvals" => Vec<ApprovalView>;
     list_approvals(org_id): GET "/orgs/{org_id}/approvals" => Vec<ApprovalView>;
     request_approval(org_id): POST "/orgs/{org_id}/approvals" body ActApprovalBody => ApprovalView;
     delete_approval(org_id, approval_id): DELETE "/orgs/{org_id}/approvals/{approval_id}" => ();

@@ -244,3 +244,42 @@ organizations:
     let done = run(&ann, &apply);
     assert!(done.stdout.contains("Done: applied 3 of 3"), "{done:?}");
 }
+
+#[test]
+fn an_approver_finds_a_request_and_its_requester_learns_of_the_denial() {
+    support::runtime().block_on(async {
+        let Some(provider) = Provider::start().await else { return };
+        let cluster = tenant::node().await;
+        tenant::create(&cluster, "acme").await;
+        let mut settings = provider.body();
+        settings["idp_id"] = "sso".into();
+        cluster.any().create("/access/idps", &settings).await;
+        let site = Site { url: cluster.nodes[0].url(), provider };
+        for (role, name) in [("org-admin", "ann"), ("org-admin", "bob"), ("org-viewer", "eve")] {
+            site.ok(ADMIN_TOKEN, GRANT, &binding(role, "sso", &format!("{name}@example.com")))
+                .await;
+        }
+        let ann = site.account("a1", "ann").await;
+        let bob = site.account("b1", "bob").await;
+        let eve = site.account("e1", "eve").await;
+        let listed = async |token: &str, request: &str| {
+            let mut all = site.ok(token, request, &Value::Null).await.as_array().unwrap().clone();
+            all.retain(|one| one["reason"] == "test");
+            all
+        };
+
+        let approve = site.request(&ann, &json!({ "kind": "lift_rule" })).await;
+        assert_eq!(listed(&bob, "GET /approvals").await[0]["org_id"], "acme");
+        assert!(listed(&eve, "GET /approvals").await.is_empty());
+        let deny = approve.replace("POST", "DELETE").replace("/approve", "");
+        site.ok(&bob, &deny, &Value::Null).await;
+
+        let denied = listed(&ann, "GET /approvals").await;
+        assert!(text(&denied[0]["denied_by"]).starts_with("bob@"), "{denied:?}");
+        assert!(listed(&bob, "GET /approvals").await.is_empty());
+        assert!(listed(&ann, "GET /orgs/acme/approvals").await.is_empty());
+        assert_eq!(site.code(&bob, &approve).await, "not_found");
+        site.request(&ann, &json!({ "kind": "lift_rule" })).await;
+        assert_eq!(listed(&ann, "GET /approvals").await.len(), 1);
+    });
+}

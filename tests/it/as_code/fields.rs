@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use super::assert_has;
 use crate::support::{self, cli};
 
-/// The fields that identify a record, or describe its last change.
-const BOOKKEEPING: &str = "org_id created_at revision changed_by changed_at";
+/// The fields that identify a record, or describe its last change or a dry run.
+const BOOKKEEPING: &str = "org_id created_at revision changed_by changed_at effects";
 
 /// API types, the type in the format that has their fields, and the fields that are deliberately not in it.
 const TYPES: &[(&str, &str, &str)] = &[

@@ -1,19 +1,14 @@
 //! Servers that require TLS, a client certificate and a password. Wrong credentials are rejected, and
 //! credentials never appear in output (INV-7).
 
-use std::sync::Arc;
-
-use peat_gateway_host::pem;
-use rustls::server::WebPkiClientVerifier;
 use serde_json::json;
-use tokio::net::{TcpListener, TcpStream};
 
 use super::{Fixture, Pacing, SIGNING_SECRET, run_paced};
 use crate::support::certificates::TestCa;
 use crate::support::deliveries::text;
 use crate::support::ports;
 use crate::support::sink_servers::{Kind, Server};
-use crate::support::webhook::Receiver;
+use crate::support::webhook::{Receiver, behind_tls};
 
 const PASSWORD: &str = "c4nary-right";
 const WRONG_PASSWORD: &str = "c4nary-wrong";
@@ -88,42 +83,6 @@ async fn start(kind: Kind, authority: &TestCa) -> Option<(Server, Vec<String>)> 
     Some((server, sinks))
 }
 
-/// Puts a mutual TLS proxy in front of a receiver, and returns its URL.
-async fn behind_tls(receiver: &Receiver, authority: &TestCa) -> String {
-    let own = authority.sign(2100);
-    let mut roots = rustls::RootCertStore::empty();
-    roots
-        .add_parsable_certificates(pem::parse_certificates(authority.pem.as_bytes()).expect("PEM"));
-    let chain = pem::parse_certificates(own.cert.as_bytes()).expect("PEM");
-    let key = pem::parse_private_key(own.key.as_bytes()).expect("PEM");
-    let clients = WebPkiClientVerifier::builder_with_provider(
-        roots.into(),
-        peat_gateway_crypto::tls::provider(),
-    )
-    .build()
-    .expect("a verifier");
-    let tls = rustls::ServerConfig::builder_with_provider(peat_gateway_crypto::tls::provider())
-        .with_safe_default_protocol_versions()
-        .expect("the defaults")
-        .with_client_cert_verifier(clients)
-        .with_single_cert(chain, key);
-    let acceptor =
-        tokio_rustls::TlsAcceptor::from(Arc::new(tls.expect("a certificate with its key")));
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let url = format!("https://{}/events", listener.local_addr().expect("its address"));
-    let behind = receiver.url.split('/').nth(2).expect("a host").to_owned();
-    tokio::spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
-            let client = acceptor.accept(client);
-            let server = TcpStream::connect(behind.clone());
-            tokio::spawn(async move {
-                tokio::io::copy_bidirectional(&mut client.await?, &mut server.await?).await
-            });
-        }
-    });
-    url
-}
-
 /// Delivers with the right credentials, and fails with each wrong variant; returns all of the
 /// gateway's output.
 async fn exercise_sink(
@@ -186,7 +145,7 @@ fn every_kind_of_sink_verifies_its_server_signs_in_and_never_shows_its_credentia
         let receiver = Receiver::start().await;
         fixture.write(1, 1);
         receiver.trust(SIGNING_SECRET);
-        let webhook = format!("--webhook {}", behind_tls(&receiver, &authority).await);
+        let webhook = format!("--webhook {}", behind_tls(&receiver.url, &authority).await);
         let logins =
             [json!({ "signing_secret": SIGNING_SECRET, "bearer_token": PASSWORD }), json!({})];
         let mut output =

@@ -133,6 +133,62 @@ fn missing_postgres_events_are_found_unless_they_are_the_oldest() {
 
 #[cfg(feature = "nats")]
 #[test]
+fn what_a_narrowed_sink_has_left_is_removed_unless_another_sink_delivers_it_there() {
+    run_scenario(1, async |fixture| {
+        let Some(postgres) = Server::prepare(Kind::Postgres).started("").await else { return };
+        let [device] = start_devices(&fixture, "north").await;
+        let sinks = create_sinks(&fixture, &postgres).await;
+        for key in ["orders:1", "sites:1", "units:1"] {
+            put(&fixture, &device, key, json!({ "n": 1, "pin": 7 })).await;
+        }
+        settle(&fixture, &sinks).await;
+        // This one writes to the first sink's tables, and knows their server by another name.
+        let url = postgres.kind.address(postgres.port).replace("127.0.0.1", "localhost");
+        let sink_type = json!({ "Postgres": { "schema": PAYLOADS[0], "url": url } });
+        let units = json!({ "sink_type": sink_type, "filter": { "collections": ["units"] } });
+        settle(&fixture, &[fixture.create(units).await]).await;
+        for sink in &sinks {
+            let narrower =
+                json!({ "filter": { "collections": ["orders"] }, "redact": { "drop": ["pin"] } });
+            fixture.any.patch(&format!("/orgs/acme/sinks/{sink}"), &narrower).await;
+        }
+        put(&fixture, &device, "orders:2", json!({ "n": 1, "pin": 7 })).await;
+        settle(&fixture, &sinks).await;
+
+        let left = ["orders:1 different", "sites:1 extra", "units:1 extra"];
+        for (repair, state, message) in [(false, "failed", "--repair"), (true, "done", "repaired")]
+        {
+            let coverage =
+                fixture.any.read(&format!("/orgs/acme/sinks/{}/coverage", sinks[0])).await;
+            assert_eq!(coverage["remedies"].to_string().contains("repair"), repair, "{coverage}");
+            let jobs = verify(&fixture, &sinks, repair).await;
+            assert_results(&jobs[..1], state, message, &left[..2]);
+            assert_results(&jobs[1..], state, message, &left);
+        }
+        assert_results(&verify(&fixture, &sinks, false).await, "done", "no differences in 2 ", &[]);
+        let live =
+            "SELECT string_agg(document_id || ' ' || (content ? 'pin'), ', ' ORDER BY document_id)
+            FROM documents WHERE NOT deleted";
+        assert_eq!(
+            in_both_schemas(&postgres, live),
+            "SET\norders:1 false, orders:2 false, units:1 true\nSET\norders:1 false, orders:2 false\n"
+        );
+
+        // The sink knows that the destination lacks what the repair has removed.
+        let sink = &sinks[1];
+        fixture.any.patch(&format!("/orgs/acme/sinks/{sink}"), &json!({ "filter": {} })).await;
+        assert_eq!(explain(&fixture, sink, "sites:1"), "missing filtered");
+        fixture.sink(&format!("backfill {sink}")).failed(0);
+        assert_results(
+            &verify(&fixture, &sinks[1..], false).await,
+            "done",
+            "no differences in 4 ",
+            &[],
+        );
+    });
+}
+
+#[test]
 fn missing_nats_messages_are_found_unless_they_are_the_oldest() {
     run_scenario(1, async |fixture| {
         let Some(nats) = Server::prepare(Kind::Nats).started("").await else { return };

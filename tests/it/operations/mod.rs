@@ -1,5 +1,9 @@
 //! An operator's everyday questions: which devices are silent, what is broken, and what the documents say.
 
+#[cfg(feature = "webhook")]
+mod chat;
+#[cfg(feature = "webhook")]
+mod dry_runs;
 mod gdal;
 #[cfg(feature = "webhook")]
 mod inventory;

@@ -98,8 +98,10 @@ fn the_journal_nears_its_quota_only_with_events_that_a_sink_still_needs() {
             .unwrap();
         set_quotas(&site, "acme", json!({"max_journal_bytes": used * 100 / 52})).await;
         site.until("problems", |all| all[0]["subject"] == "max_journal_bytes").await;
+        assert_eq!(site.json("org usage")["undelivered_journal_bytes"], used);
         sink.release();
         site.until("problems", |all| *all == json!([])).await;
+        site.until("org usage", |usage| usage["undelivered_journal_bytes"] == 0).await;
         assert_eq!(
             site.cluster.any().read("/orgs/acme/usage").await["journal_bytes"]["used"],
             used
@@ -187,5 +189,20 @@ fn failing_audit_forwarding_is_a_problem_of_its_organization_on_every_node() {
 
         siem.fail(None);
         received(&own, "its end", |all| listed(all, "resolved") == ["audit_forwarding "]).await;
+    });
+}
+
+#[test]
+fn a_failing_sink_is_reported_after_the_delay_of_the_notifier_with_the_time_of_its_failure() {
+    run(async || {
+        let site = site(1).await;
+        let ops = receiver(&site, "notifier set ops --org acme --delay 1s").await;
+        let sink = receiver(&site, "sink create --org acme").await;
+        sink.fail(Some(StatusCode::SERVICE_UNAVAILABLE));
+        site.receives(&mut site.join("truck", ""), "orders:1").await;
+        let is_failing = |message: &Value| message["raised"].to_string().contains("/failing");
+        let messages = received(&ops, "the failure", |all| all.iter().any(is_failing)).await;
+        let message = messages.iter().find(|message| is_failing(message)).unwrap();
+        assert_eq!(message["raised"][0]["since"], site.json("problems")[0]["since"]);
     });
 }

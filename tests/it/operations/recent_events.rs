@@ -68,6 +68,8 @@ fn a_sink_lists_exactly_the_events_that_it_delivered_with_its_redaction() {
         // Neither a discarded dead letter nor an event that a seek has skipped was delivered.
         let discard = json!({"which": {"all": true}, "reason": "unwanted"});
         api.create(&format!("{sink}/dead-letters/discard"), &discard).await;
+        let discards = api.read(&format!("{sink}/coverage")).await["discards"].to_string();
+        assert!(discards.contains("units:rejected"), "{discards}");
         api.create(&format!("{sink}/seek"), &json!({"to": "end"})).await;
         assert_eq!(listed(&api, &sink, "document_id").await, ["units:b", "units:a"]);
 
@@ -75,6 +77,48 @@ fn a_sink_lists_exactly_the_events_that_it_delivered_with_its_redaction() {
         let bodies = Value::from(listed(&api, &sink, "body").await);
         assert_eq!(bodies[0]["after"]["name"], "units:b");
         assert!(bodies[1]["after"].get("name").is_none(), "{bodies:#}");
+
+        receiver.reject(None);
+        api.create(&format!("{sink}/resume"), &json!({})).await;
+        let id = sink.rsplit('/').next().unwrap();
+        site.cli(&format!("sink backfill {id} --org acme")).failed(0);
+        let documents = listed(&api, &sink, "document_id").await;
+        for never_sent in ["units:early", "units:rejected", "units:pending"] {
+            assert!(!documents.contains(&never_sent.into()), "{documents:?}");
+        }
+    });
+}
+
+#[test]
+fn a_backfill_adds_no_events_that_were_never_sent_and_an_unknown_form_is_not_shown() {
+    run(async || {
+        let site = site(1).await;
+        let api = site.cluster.any();
+        let mut device = site.join("truck", "");
+        write(&site, &mut device, "units:early", json!({"pin": 1})).await;
+        let (sink, receiver) = webhook(&api, json!({"start": "now", "payload": "state"})).await;
+        write(&site, &mut device, "units:late", json!({"pin": 2})).await;
+        caught_up(&api, &sink).await;
+        let id = sink.rsplit('/').next().unwrap();
+        site.cli(&format!("sink backfill {id} --org acme")).failed(0);
+        received(&receiver, "the snapshot", |all| all.len() == 2).await;
+        assert_eq!(listed(&api, &sink, "document_id").await, ["units:late"]);
+        assert_eq!(listed(&api, &sink, "reformatted").await, [false]);
+
+        api.create(&format!("{sink}/pause"), &json!({})).await;
+        api.patch(&sink, &json!({"redact": {"drop": ["pin"]}})).await;
+        assert_eq!(listed(&api, &sink, "body").await, [Value::Null]);
+        api.create(&format!("{sink}/resume"), &json!({})).await;
+        write(&site, &mut device, "units:latest", json!({"pin": 3})).await;
+        let events = received(&receiver, "the new form", |all| all.len() == 3).await;
+        caught_up(&api, &sink).await;
+        assert_eq!(listed(&api, &sink, "document_id").await, ["units:latest", "units:late"]);
+        assert_eq!(listed(&api, &sink, "reformatted").await[1], true);
+        let bodies = listed(&api, &sink, "body").await;
+        assert!(
+            bodies[1].is_null() && (bodies[0].is_null() || bodies[0] == events[2]),
+            "{bodies:?}"
+        );
     });
 }
 

@@ -10,10 +10,14 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
+use peat_gateway_host::pem;
+use rustls::server::WebPkiClientVerifier;
 use serde_json::Value;
 use standardwebhooks::Webhook;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
+
+use super::certificates::TestCa;
 
 /// Longer than a sink takes between the attempts of one series.
 const IDLE_TIME: Duration = Duration::from_secs(2);
@@ -147,6 +151,42 @@ impl Drop for Receiver {
     fn drop(&mut self) {
         self.server.abort();
     }
+}
+
+/// Puts a mutual TLS proxy in front of a receiver's URL, and returns its URL.
+pub async fn behind_tls(receiver: &str, authority: &TestCa) -> String {
+    let own = authority.sign(2100);
+    let mut roots = rustls::RootCertStore::empty();
+    roots
+        .add_parsable_certificates(pem::parse_certificates(authority.pem.as_bytes()).expect("PEM"));
+    let chain = pem::parse_certificates(own.cert.as_bytes()).expect("PEM");
+    let key = pem::parse_private_key(own.key.as_bytes()).expect("PEM");
+    let clients = WebPkiClientVerifier::builder_with_provider(
+        roots.into(),
+        peat_gateway_crypto::tls::provider(),
+    )
+    .build()
+    .expect("a verifier");
+    let tls = rustls::ServerConfig::builder_with_provider(peat_gateway_crypto::tls::provider())
+        .with_safe_default_protocol_versions()
+        .expect("the defaults")
+        .with_client_cert_verifier(clients)
+        .with_single_cert(chain, key);
+    let acceptor =
+        tokio_rustls::TlsAcceptor::from(Arc::new(tls.expect("a certificate with its key")));
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let url = format!("https://{}/events", listener.local_addr().expect("its address"));
+    let behind = receiver.split('/').nth(2).expect("a host").to_owned();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let client = acceptor.accept(client);
+            let server = TcpStream::connect(behind.clone());
+            tokio::spawn(async move {
+                tokio::io::copy_bidirectional(&mut client.await?, &mut server.await?).await
+            });
+        }
+    });
+    url
 }
 
 fn lossy(bytes: &[u8]) -> String {

@@ -2,10 +2,10 @@
 
 use super::work::{ApplyContext, Decided, check_revision, truncated};
 use super::{cursors, sink_row, version};
-use crate::codec::take_text;
 use crate::command::{CoverageUpdate, ReportCoverage};
 use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
 use crate::outcome::Outcome;
+use crate::query::DiscardedEvent;
 use crate::query::recovery::erased_document;
 use crate::record::differences::KnownDifferences;
 use crate::record::periods::{DeletedDestination, DeliveryPeriods};
@@ -14,7 +14,9 @@ use crate::record::{
     SinkFilter, SkipReason,
 };
 use crate::space::Space;
-use crate::version_gates::{COVERAGE_FROM, DELIVERY_PERIODS_FROM, SINK_ROUTES_FROM};
+use crate::version_gates::{
+    COVERAGE_FROM, DELIVERY_PERIODS_FROM, SAFE_DEFAULTS_FROM, SINK_ROUTES_FROM,
+};
 use crate::{keys, query};
 
 /// Starts the record of a new sink, whose first event follows the sequence `start`.
@@ -63,6 +65,17 @@ pub(super) fn record_loss(work: &mut ApplyContext<'_>, sink: &Sink, after: u64) 
     let cursor = query::cursor(&work.rows, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
     periods.retract(after, u64::MAX, &cursor, journal_head(work, sink)?);
     write(work, &sink.org_id, &sink.sink_id, &coverage)
+}
+
+/// Records that a repair may remove the documents that a sink's filter excludes, whenever they were delivered.
+pub(super) fn record_repair(work: &mut ApplyContext<'_>, org: &OrgId, id: &SinkId) -> Decided<()> {
+    let Some(sink) = query::sink(&work.rows, org, id)? else { return Ok(()) };
+    if !work.has_version(SAFE_DEFAULTS_FROM)? {
+        return Ok(());
+    }
+    let mut coverage = query::coverage(&work.rows, &sink)?;
+    coverage.filter_after = 0;
+    write(work, org, id, &coverage)
 }
 
 /// Records the differences that a finished verification has left in a sink's destination.
@@ -187,7 +200,11 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportCoverage) -> De
                     .is_none_or(|kinds| kinds.contains(&EventKind::Snapshot))
                 {
                     coverage.fill(&scope);
-                    forget_discards(work, &sink, &|app, key, _| scope.contains(app, key))?;
+                    let newest =
+                        forget_discards(work, &sink, &|app, key, _| scope.contains(app, key))?;
+                    if work.has_version(SAFE_DEFAULTS_FROM)? {
+                        coverage.discarded_through = coverage.discarded_through.max(newest);
+                    }
                 }
             }
         }
@@ -240,25 +257,23 @@ fn open(
     Ok(())
 }
 
-/// Deletes the records of the discarded events for which `is_sent` returns `true`.
+/// Deletes the records of the discarded events for which `is_sent` returns `true`. Returns their highest sequence.
 fn forget_discards(
     work: &mut ApplyContext<'_>,
     sink: &Sink,
     is_sent: &dyn Fn(&AppId, &DocumentKey, u64) -> bool,
-) -> Decided<()> {
-    let range = keys::discarded_range(&sink.org_id, &sink.sink_id);
-    let mut sent = Vec::new();
-    let mut visit = |row: &[u8], (sequence, _): (u64, u64)| {
-        if let Some((app, rest)) = row.strip_prefix(range.0.as_slice()).and_then(take_text)
-            && let Some((key, _)) = take_text(rest)
-            && is_sent(&AppId::from_trusted(app), &DocumentKey::from_trusted(key), sequence)
-        {
-            sent.push(row.to_vec());
+) -> Decided<Option<u64>> {
+    let mut newest = None;
+    for DiscardedEvent { app, key, sequence, .. } in
+        query::discarded_events(&work.rows, sink, usize::MAX)?
+    {
+        if is_sent(&app, &key, sequence) {
+            let row = keys::discarded_event(&sink.org_id, &sink.sink_id, &app, &key);
+            work.rows.delete(Space::SinkHistory, row)?;
+            newest = newest.max(Some(sequence));
         }
-        true
-    };
-    query::scan_records(&work.rows, Space::SinkHistory, &range, false, &mut visit)?;
-    Ok(sent.into_iter().try_for_each(|row| work.rows.delete(Space::SinkHistory, row))?)
+    }
+    Ok(newest)
 }
 
 fn is_recorded(work: &ApplyContext<'_>) -> Decided<bool> {

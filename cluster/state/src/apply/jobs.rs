@@ -120,10 +120,13 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportJob) -> Decided
     let job = query::job(&work.rows, command.org_id.as_ref(), command.index)?;
     if let Some(job) = job.filter(|job| job.finished_at.is_none()) {
         if let Some(org) = &job.org_id
-            && let JobTask::VerifySink { sink_id, .. } = &job.task
-            && command.progress.state != JobState::Running
+            && let JobTask::VerifySink { sink_id, repair } = &job.task
         {
-            coverage::record_verification(work, org, sink_id, &command.progress)?;
+            if command.progress.state != JobState::Running {
+                coverage::record_verification(work, org, sink_id, &command.progress)?;
+            } else if *repair {
+                coverage::record_repair(work, org, sink_id)?;
+            }
         }
         write(work, job, command.progress)?;
     }

@@ -31,6 +31,45 @@ pub fn discarded_event(
     record(reader, Space::SinkHistory, &key)
 }
 
+/// A document's newest discarded dead letter.
+pub struct DiscardedEvent {
+    /// The document's formation.
+    pub app: AppId,
+    /// The document's key.
+    pub key: DocumentKey,
+    /// The event's sequence.
+    pub sequence: u64,
+    /// Unix time in ms at which it was discarded.
+    pub at: u64,
+}
+
+/// Returns up to `limit` of a sink's discarded events, in the order of their formations and keys.
+pub fn discarded_events(
+    reader: &dyn Reader,
+    sink: &Sink,
+    limit: usize,
+) -> Result<Vec<DiscardedEvent>, ReadError> {
+    let range = keys::discarded_range(&sink.org_id, &sink.sink_id);
+    let mut found = Vec::new();
+    scan_records(
+        reader,
+        Space::SinkHistory,
+        &range,
+        false,
+        &mut |row, (sequence, at): (u64, u64)| {
+            if let Some((app, rest)) = row.strip_prefix(range.0.as_slice()).and_then(take_text)
+                && let Some((key, _)) = take_text(rest)
+            {
+                let app = AppId::from_trusted(app);
+                let key = DocumentKey::from_trusted(key);
+                found.push(DiscardedEvent { app, key, sequence, at });
+            }
+            found.len() < limit
+        },
+    )?;
+    Ok(found)
+}
+
 /// Returns the IDs of an organization's formations that were deleted since cluster version 9, and not created again.
 pub fn deleted_formations(reader: &dyn Reader, org: &OrgId) -> Result<Vec<AppId>, ReadError> {
     let range = keys::deleted_formation_range(org);

@@ -62,7 +62,9 @@ pub use content::{
     application_key, collection_policies, document_notes, document_requests, document_totals,
     erasing_organizations, erasures, has_event, live_documents, sink_decoding,
 };
-pub use coverage::{coverage, deleted_formations, deleted_sinks, discarded_event};
+pub use coverage::{
+    DiscardedEvent, coverage, deleted_formations, deleted_sinks, discarded_event, discarded_events,
+};
 pub use dead_letter::{dead_letter, dead_letter_event, dead_letters};
 pub use device_keys::{all_former_keys, current_key, device_keys, former_keys};
 pub use directory::{

@@ -115,11 +115,19 @@ pub struct Approval {
     /// The requester's stable identity. `None` before cluster version 8.
     #[n(6)]
     pub requester: Option<Party>,
+    /// The principal that denied the request, which then remains only so that its requester learns of that. Since version 12.
+    #[n(7)]
+    pub denied_by: Option<String>,
 }
 
 impl Approval {
     /// Returns when the approval expires if unused, in Unix ms.
     pub fn expires_at(&self) -> u64 {
         self.requested_at.saturating_add(APPROVAL_LIFE_MS)
+    }
+
+    /// Whether the request is pending or approved at a Unix time in ms.
+    pub fn is_open_at(&self, now: u64) -> bool {
+        self.denied_by.is_none() && now < self.expires_at()
     }
 }

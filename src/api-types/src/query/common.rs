@@ -86,11 +86,11 @@ pub struct ScopeQuery {
     pub app_id: Option<String>,
 }
 
-/// Whether a deletion is a dry run.
+/// Whether a request is a dry run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct DryRunQuery {
-    /// Returns 200 with what would be removed, without deleting anything.
+    /// Changes nothing, and returns 200 with the request's `effects`. It needs the same permissions, but no approval.
     #[param(default = false)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dry_run: Option<bool>,

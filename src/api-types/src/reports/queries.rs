@@ -59,6 +59,9 @@ impl QueryWarning {
 pub struct ObservedVersion {
     /// The document's key.
     pub doc_id: String,
+    /// The `document_sequence` of the event that produced it, which tells versions with the same time apart.
+    #[serde(default)]
+    pub document_sequence: u64,
     /// Unix time in ms at which the gateway observed this version.
     pub last_modified: u64,
     /// When the device wrote it. Absent if the collection has no time field.

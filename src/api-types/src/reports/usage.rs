@@ -25,6 +25,9 @@ pub struct Usage {
     pub enrollments_last_hour: QuotaUse,
     /// The journal's size, against the quota `max_journal_bytes`.
     pub journal_bytes: QuotaUse,
+    /// An estimate of how many of those bytes a sink has yet to deliver. The rest is removed when space is needed.
+    #[serde(default)]
+    pub undelivered_journal_bytes: u64,
     /// The formations that the caller may read.
     pub by_formation: Vec<FormationUsage>,
 }

@@ -79,6 +79,10 @@ pub struct ActApprovalBody {
 pub struct ApprovalView {
     /// The ID used to approve or deny the request.
     pub approval_id: String,
+    /// The organization's ID.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub org_id: String,
     pub act: ApprovalAct,
     /// A human-readable description of the action.
     pub description: String,
@@ -90,6 +94,9 @@ pub struct ApprovalView {
     pub requested_at: u64,
     /// The principal that approved the request; null while it is pending.
     pub approved_by: Option<String>,
+    /// The principal that denied the request. Only `GET /approvals` lists such a request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub denied_by: Option<String>,
     /// Unix time in ms at which the request expires if unused.
     pub expires_at: u64,
 }
@@ -98,9 +105,13 @@ impl From<Approval> for ApprovalView {
     fn from(approval: Approval) -> Self {
         let expires_at = approval.expires_at();
         let description = approval.act.to_string();
-        let Approval { id, act, reason, requested_by, requested_at, approved_by, .. } = approval;
+        let Approval {
+            id, act, reason, requested_by, requested_at, approved_by, denied_by, ..
+        } = approval;
         Self {
             approval_id: id.id,
+            org_id: id.org.map(|org| org.to_string()).unwrap_or_default(),
+            denied_by,
             act: act.into(),
             description,
             reason,

@@ -28,8 +28,11 @@ pub struct ChainStatusView {
     /// The Ed25519 public key that verifies the newest checkpoint, in hexadecimal; null without a
     /// checkpoint.
     pub public_key: Option<String>,
-    /// The actions that can be searched for.
+    /// The actions that entries are stored under.
     pub actions: Vec<AuditActionView>,
+    /// Everything that `action` can search for: those actions, and the operations that an entry's details name.
+    #[serde(default)]
+    pub operations: Vec<String>,
 }
 
 /// An audit action supported by this build.

@@ -174,6 +174,9 @@ pub struct PoliciesView {
     pub peat_defaults: bool,
     /// The revision of the policies, also sent as `ETag`, for `If-Match`.
     pub revision: u64,
+    /// What the request would do. Returned only by a dry run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effects: Option<Vec<crate::Effect>>,
 }
 
 /// How many documents a formation has.

@@ -14,13 +14,19 @@ pub struct SinkCoverage {
     pub backfills: Vec<BackfillView>,
     /// What the destination has lost, if its repair waits for a decision.
     pub pending_repair: Option<String>,
+    /// The newest discarded dead letter of up to 100 documents, unless a backfill has sent the document since.
+    #[serde(default)]
+    pub discards: Vec<SkipView>,
+    /// What resolves the sink's current warnings: `backfill`, `repair` or `dismiss`. More may be added.
+    #[serde(default)]
+    pub remedies: Vec<String>,
 }
 
 /// A part of the journal that a destination lacks.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct SkipView {
-    /// `started_later`, `filtered`, `seek`, `moved`, `reformatted`, `lost` or `unrecorded`.
+    /// `started_later`, `filtered`, `seek`, `moved`, `reformatted`, `lost`, `discarded` or `unrecorded`.
     pub reason: String,
     /// The reason, as a phrase.
     pub description: String,
@@ -133,10 +139,11 @@ pub struct RecentEvent {
     pub kind: String,
     /// Unix time in ms at which the gateway observed the event.
     pub timestamp_ms: u64,
-    /// The event with the sink's current payload and redaction, but never decrypted. Null if it exceeds 64 KiB, or if the
-    /// journal lacks the whole document that these settings need.
+    /// The event as it was sent, but never decrypted. Null if it is `reformatted`, if it exceeds 64 KiB, or if the
+    /// journal lacks the whole document that the sink's settings need.
     #[schema(value_type = Option<Value>)]
     pub body: Option<Box<RawValue>>,
-    /// Whether the sink's settings have changed since, so that the destination received the event in another form.
+    /// Whether the sink's settings have changed since, so that the form in which the destination received the event
+    /// is unknown.
     pub reformatted: bool,
 }

@@ -31,8 +31,8 @@ pub struct DevicePresenceView {
     #[schema(required = false)]
     pub listed: bool,
     /// Why a device is `silent`: `heartbeat_overdue`, `contact_overdue`, `certificate_expired` or `documents_outstanding`.
-    /// A `disconnected` one may have `relayed`, `passing_client`, `former_key` or `documents_outstanding`. Otherwise
-    /// null. More may be added.
+    /// A `disconnected` one may have `relayed`, `passing_client`, `former_key` or `documents_outstanding`. A `connected`
+    /// one has `awaiting_reconnect` while it has no connection, as after a restart. Otherwise null. More may be added.
     #[serde(default)]
     pub reason: Option<String>,
     /// The reason in words, as in the device's problem.

@@ -23,6 +23,9 @@ pub struct OrganizationView {
     /// Unix time in ms at which this revision was written; null for a revision from before cluster
     /// version 7.
     pub changed_at: Option<u64>,
+    /// What the request would do. Returned only by a dry run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effects: Option<Vec<crate::Effect>>,
 }
 
 /// The quotas that limit an organization's resources.
@@ -68,6 +71,7 @@ impl From<Organization> for OrganizationView {
             revision: organization.revision,
             changed_at: organization.changed.as_ref().map(|changed| changed.at),
             changed_by: organization.changed.map(|changed| changed.by),
+            effects: None,
         }
     }
 }

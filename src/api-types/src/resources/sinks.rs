@@ -196,6 +196,9 @@ pub struct SinkView {
     /// The number of existing documents that the sink starts with. Returned only when it is created with snapshots.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub initial_documents: Option<u64>,
+    /// What the request would do. Returned only by a dry run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effects: Option<Vec<crate::Effect>>,
 }
 
 impl SinkView {
@@ -223,6 +226,7 @@ impl SinkView {
             changed_by: sink.changed.map(|changed| changed.by),
             signing_secret: None,
             initial_documents: None,
+            effects: None,
         }
     }
 }

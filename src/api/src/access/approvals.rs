@@ -14,6 +14,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
         .routes(routes!(get_two_person_rule, set_two_person_rule))
         .routes(routes!(list_approvals, request_approval))
+        .routes(routes!(list_own_approvals))
         .routes(routes!(approve_act))
         .routes(routes!(delete_approval))
 }
@@ -55,6 +56,17 @@ async fn set_two_person_rule(
         .set_two_person_rule(&request.call, &org, request.body.0.enabled)
         .await?;
     Ok(ApiResponse::of(reply, |enabled| TwoPersonRule { enabled }))
+}
+
+/// Lists the open requests of all organizations for actions that the caller's roles allow, oldest first. The caller's own
+/// denied requests are included until they expire, or the caller makes another one.
+#[utoipa::path(get, path = "/approvals", tag = "access", responses((status = 200, body = [ApprovalView])))]
+async fn list_own_approvals(
+    State(api): State<Api>,
+    request: ReadRequest<()>,
+) -> HandlerResult<Vec<ApprovalView>> {
+    let reply = api.service.approvals.list_for_caller(&request.call).await?;
+    Ok(ApiResponse::of(reply, |all| all.into_iter().map(Into::into).collect()))
 }
 
 /// Lists the open approval requests, oldest first. There are at most 100.

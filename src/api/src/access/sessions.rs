@@ -3,8 +3,12 @@
 use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
-use peat_gateway_api_types::query::{ListQuery, MineQuery, NoticeQuery, OwnerQuery, PageQuery};
-use peat_gateway_api_types::{OpenSessionView, SessionView, SignOutBody, SignedOutView};
+use peat_gateway_api_types::query::{
+    DryRunQuery, ListQuery, MineQuery, NoticeQuery, OwnerQuery, PageQuery,
+};
+use peat_gateway_api_types::{
+    DeletionPreview, OpenSessionView, SessionView, SignOutBody, SignedOutView,
+};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::Reply;
 use utoipa_axum::router::OpenApiRouter;
@@ -14,6 +18,7 @@ use super::listing;
 use crate::auth::BACKGROUND;
 use crate::bearer::bearer;
 use crate::convert::sessions::session_view;
+use crate::deletion::Deletion;
 use crate::origin::Origin;
 use crate::request::{Empty, Ids, OptionalBody, ReadRequest, WriteRequest, WriteRequestWithQuery};
 use crate::response::{ApiResponse, HandlerResult};
@@ -151,17 +156,25 @@ async fn list_sessions(
     ))
 }
 
-/// Revokes a session. Takes effect immediately on every node.
+/// Revokes a session. Takes effect immediately on every node. Revoking another person's session also suspends their API
+/// tokens until they sign in again.
 #[utoipa::path(
     delete,
     path = "/access/sessions/{session_id}",
     tag = "access",
-    responses((status = 204))
+    params(DryRunQuery),
+    responses((status = 204), (status = 200, body = DeletionPreview, description = "With dry_run: what would be removed"))
 )]
 async fn end_session(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    request: WriteRequest<Empty>,
-) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(api.service.sessions.revoke(&request.call, &id).await?))
+    WriteRequestWithQuery(request, query): Deletion,
+) -> HandlerResult<DeletionPreview> {
+    let sessions = &api.service.sessions;
+    if query.dry_run == Some(true) {
+        let reply = sessions.preview_revocation(&request.call, &id).await?;
+        let preview = |effects| DeletionPreview { effects, ..DeletionPreview::default() };
+        return Ok(ApiResponse::of(reply, preview));
+    }
+    Ok(ApiResponse::no_content(sessions.revoke(&request.call, &id).await?))
 }

@@ -22,7 +22,7 @@ use utoipa_axum::routes;
 
 use super::{ChainPath, for_both_chains};
 use crate::Api;
-use crate::convert::audit::audit_count_view;
+use crate::convert::audit::{audit_count_view, operations};
 use crate::layers::INDEX;
 use crate::paging::{next_page_url, page_limit};
 use crate::problem::Failure;
@@ -69,9 +69,7 @@ fn parse_search(query: AuditSearchQuery) -> Result<Search, Error> {
 /// Parses an action. A misspelled one is rejected, because an empty result would suggest it never occurred.
 fn action(word: &str) -> Result<AuditAction, Error> {
     AuditAction::parse(word).ok_or_else(|| {
-        let mut all: Vec<&str> = AuditAction::ALL.iter().map(|action| action.word()).collect();
-        all.dedup();
-        invalid_parameter("action", &format!("must be one of {}", all.join(", ")))
+        invalid_parameter("action", &format!("must be one of {}", operations().join(", ")))
     })
 }
 

@@ -9,7 +9,7 @@ use peat_gateway_control::audit::Chain;
 use peat_gateway_control::audit::forwarding::ForwardingStatus;
 use peat_gateway_control::audit::search::AuditCount;
 use peat_gateway_state::audit::chain_name;
-use peat_gateway_state::record::{Checkpoint, Forwarding};
+use peat_gateway_state::record::{AuditAction, Checkpoint, Forwarding};
 
 /// Describes the result of counting the entries that match a search.
 pub(crate) fn audit_count_view(AuditCount { matches, before }: AuditCount) -> AuditCountView {
@@ -32,7 +32,15 @@ pub(crate) fn chain_status_view(chain: Chain, newest: Option<Checkpoint>) -> Cha
                 number: action.code(),
             })
             .collect(),
+        operations: operations().into_iter().map(str::to_owned).collect(),
     }
+}
+
+/// Returns the names of everything that an audit log can be searched for.
+pub(crate) fn operations() -> Vec<&'static str> {
+    let mut all: Vec<&str> = AuditAction::ALL.iter().map(|action| action.word()).collect();
+    all.dedup();
+    all
 }
 
 /// Describes a chain's forwarding, including a signing secret that was just generated.

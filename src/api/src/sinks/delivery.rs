@@ -1,6 +1,7 @@
 //! Delivery to a sink: status, attempts, test events, seeks and verification.
 
 use axum::extract::State;
+use peat_gateway_api_types::query::DryRunQuery;
 use peat_gateway_api_types::schemas::SinkBody;
 use peat_gateway_api_types::{
     AttemptView, CursorView, JobView, SeekBody, SinkSpec, SinkStatus, SinkValidationBody,
@@ -12,7 +13,7 @@ use utoipa_axum::routes;
 use crate::Api;
 use crate::convert::delivery::{cursor_view, seek};
 use crate::convert::sinks::sink_view;
-use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
+use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest, WriteRequestWithQuery};
 use crate::response::{ApiResponse, HandlerResult};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -139,22 +140,32 @@ async fn validate_sink(
 }
 
 /// Moves a sink's cursor. Events from that position onward are delivered, even if they were delivered
-/// before, and earlier events are skipped. Dead letters are retained.
+/// before, and earlier events are skipped. Dead letters are retained. A time in the future is rejected.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/sinks/{sink_id}/seek",
     tag = "sinks",
+    params(DryRunQuery),
     request_body = SeekBody,
     responses((status = 200, body = SinkView))
 )]
 async fn seek_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    request: WriteRequest<Body<SeekBody>>,
+    WriteRequestWithQuery(request, query): WriteRequestWithQuery<Body<SeekBody>, DryRunQuery>,
 ) -> HandlerResult<SinkView> {
     let WriteRequest { call, body: Body(SeekBody { to }), expected_revision } = request;
     let seek = seek(to);
-    let reply = api.service.sinks.seek(&call, (&org, &sink), expected_revision, seek).await?;
+    let sinks = &api.service.sinks;
+    if query.dry_run == Some(true) {
+        let reply = sinks.preview_seek(&call, &org, &sink, expected_revision, seek).await?;
+        return Ok(ApiResponse::of(reply, |(sink, effects)| {
+            let mut view = sink_view(sink);
+            view.effects = Some(effects);
+            view
+        }));
+    }
+    let reply = sinks.seek(&call, &org, &sink, expected_revision, seek).await?;
     let revision = reply.value.revision;
     Ok(ApiResponse::of(reply, sink_view).tagged(revision))
 }

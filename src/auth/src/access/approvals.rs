@@ -65,10 +65,31 @@ impl Approvals {
         let mut value = query::owned_by::<Approval>(snapshot.reader(), Some(&org_id(org)?))?;
         let now = expiry_time(snapshot.reader())?;
         value.retain(|open| {
-            now < open.expires_at()
+            open.is_open_at(now)
                 && (sees_all || authorize_action(&call.caller, org, &open.act).is_ok())
         });
         Ok(Reply { value, index: snapshot.index() })
+    }
+
+    /// Lists the open requests of all organizations on which the caller may decide, and the caller's own denied ones.
+    ///
+    /// # Errors
+    /// The errors common to all reads.
+    pub async fn list_for_caller(&self, call: &Call) -> Result<Reply<Vec<Approval>>, Error> {
+        let principal = call.actor().principal;
+        let list = move |reader: &dyn Reader, caller: &Caller| {
+            let now = expiry_time(reader)?;
+            let mut all = query::all_scoped::<Approval>(reader)?;
+            all.retain(|one| {
+                let resource = Resource::of(one.id.org.as_ref(), one.act.formation());
+                now < one.expires_at()
+                    && (one.denied_by.is_none() || one.requested_by == principal)
+                    && caller.may(operation_of(&one.act), resource)
+            });
+            all.sort_by_key(|one| one.requested_at);
+            Ok(all)
+        };
+        self.store.read_blocking(call, list).await
     }
 
     /// Requests a second person's approval for an action that the caller's roles allow.
@@ -145,6 +166,7 @@ impl Approvals {
         let snapshot = self.read_as_member(call, org).await?;
         let id = ScopedId { org: Some(org_id(org)?), id: approval.to_owned() };
         let found = query::scoped::<Approval>(snapshot.reader(), &id)?;
+        let found = found.filter(|found| found.denied_by.is_none());
         let found = found.ok_or_else(|| Error::not_found("approval", approval))?;
         authorize_action(&call.caller, org, &found.act)?;
         Ok(found)

@@ -1,7 +1,8 @@
 //! Sign-in and sign-out. Sessions are stored in the replicated state, so every node knows whether a session
 //! is still valid.
 
-use crate::service::expiry_time;
+use crate::service::{DryRun, expiry_time};
+use peat_gateway_api_types::{Effect, Impact};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_state::command::{
     ChangeAccess, ChangeLifecycle, EndProviderSessions, OpenSession,
@@ -13,7 +14,7 @@ use peat_gateway_state::record::{
     Account, ApiToken, EnrollmentToken, GrantError, Grantee, Holder, Identity, Offboarded, Person,
     PersonId, SESSION_IDLE_MS, SUBJECT_PREFIX, Session, TimedHash, is_plain_name,
 };
-use peat_gateway_state::{Actor, Envelope, Outcome, Reader, Space, keys, query};
+use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader, Space, keys, query};
 use zeroize::Zeroizing;
 
 use super::listing::authorize_change;
@@ -159,14 +160,32 @@ impl Sessions {
     /// # Errors
     /// `not_found`.
     pub async fn revoke(&self, call: &Call, session: &str) -> Result<Reply<()>, Error> {
+        let (_, command) = self.revocation(call, session).await?;
+        Ok(self.store.propose(call, command).await?.map(drop))
+    }
+
+    /// Returns what [`Sessions::revoke`] would do.
+    ///
+    /// # Errors
+    /// As for the revocation.
+    pub async fn preview_revocation(
+        &self,
+        call: &Call,
+        session: &str,
+    ) -> Result<Reply<Vec<Effect>>, Error> {
+        let (id, command) = self.revocation(call, session).await?;
+        self.store.dry_run(call, command, move |run| revocation_effects(&run, &id)).await
+    }
+
+    async fn revocation(&self, call: &Call, session: &str) -> Result<(ScopedId, Command), Error> {
         let sessions = own_sessions(self.store.read(call).await?.reader(), &call.caller)?;
         let own =
             ScopedId::parse(session).ok().filter(|id| sessions.iter().any(|own| own.id == *id));
-        let command = match own {
-            Some(id) => ChangeAccess::EndSession(id).into(),
-            None => ChangeLifecycle::Suspend(authorize_change::<Session>(call, session)?).into(),
-        };
-        Ok(self.store.propose(call, command).await?.map(drop))
+        if let Some(id) = own {
+            return Ok((id.clone(), ChangeAccess::EndSession(id).into()));
+        }
+        let id = authorize_change::<Session>(call, session)?;
+        Ok((id.clone(), ChangeLifecycle::Suspend(id).into()))
     }
 
     /// Revokes a person's sessions, tokens, approvals and own roles. `name` may be `sub:` followed by the subject.
@@ -250,6 +269,26 @@ impl Sessions {
         }
         Ok(Reply { value: Page { items, more: false }, index: snapshot.index() })
     }
+}
+
+fn revocation_effects(run: &DryRun<'_>, id: &ScopedId) -> Result<Vec<Effect>, Error> {
+    let mut effects = Vec::from_iter(Impact::Removed.on(1, "sessions", "Sessions"));
+    let holder = query::scoped::<Session>(run.before, id)?.map(|session| session.holder);
+    let Some(Holder::Person { person, .. }) = holder else { return Ok(effects) };
+    let now = expiry_time(run.before)?;
+    let account = query::account(&run.after, &person.provider, &person.subject)?;
+    if account.is_some_and(|account| account.is_suspended()) {
+        let creator = Some(Identity::Person(person.id()));
+        let mut tokens = query::all_scoped::<ApiToken>(run.before)?;
+        tokens.retain(|token| token.creator == creator && now < token.secret.until);
+        let what = "API tokens of this person, which are suspended until they sign in again";
+        effects.extend(Impact::Changed.on(tokens.len() as u64, "api_tokens_suspended", what));
+    }
+    let mut others = query::sessions_of_person(&run.after, &person.id())?;
+    others.retain(|session| is_live(&run.after, session, now));
+    let what = "Other sessions of this person";
+    effects.extend(Impact::Kept.on(others.len() as u64, "other_sessions", what));
+    Ok(effects)
 }
 
 fn created_tokens(

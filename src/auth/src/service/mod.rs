@@ -10,6 +10,7 @@ mod caller;
 pub mod cluster;
 pub mod cpu_pool;
 mod denial;
+mod dry_run;
 mod error;
 mod expiry_time;
 pub mod formation_ref;
@@ -28,6 +29,7 @@ pub use caller::{
     unauthenticated,
 };
 pub use denial::printable;
+pub use dry_run::DryRun;
 pub use error::{Error, Kind};
 pub use expiry_time::expiry_time;
 pub use provider::{Definition, Protocol};

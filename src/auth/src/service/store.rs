@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use crate::service::access_failure::AccessFailure;
 use crate::service::cluster::{Cluster, PROPOSAL_TIMEOUT, READ_TIMEOUT, Snapshot};
 use crate::service::review::{CredentialChanges, authorize_request};
-use crate::service::{Call, Caller, Error, Kind, Reply};
+use crate::service::{Call, Caller, DryRun, Error, Kind, Reply};
 
 /// How long a creation waits for the rows of its predecessor to be removed. After that, the client gets a 503.
 const DELETION_WAIT_MAX: Duration = Duration::from_secs(8);
@@ -101,6 +101,24 @@ impl Store {
             }
             _ => error,
         })
+    }
+
+    /// Describes what [`Store::propose`] would do, on a blocking thread. It needs the same permissions and returns the same
+    /// rejections, but it doesn't ask for an approval, because its result helps to decide on one.
+    pub async fn dry_run<T: Send + 'static>(
+        &self,
+        call: &Call,
+        command: Command,
+        describe: impl FnOnce(DryRun<'_>) -> Result<T, Error> + Send + 'static,
+    ) -> Result<Reply<T>, Error> {
+        let request = command.describe().request();
+        let request = request.ok_or_else(|| Error::internal("only the leader proposes this"))?;
+        authorize_request(&*self.cluster, &call.caller, request, CredentialChanges::Unknown)
+            .await?;
+        let envelope = self.envelope(call, command, call.caller.origin());
+        let snapshot = self.read(call).await?;
+        let index = snapshot.index();
+        snapshot.read_long(move |reader| describe(DryRun::new(reader, index, &envelope)?)).await
     }
 
     /// Wraps a client command, with its origin.

@@ -12,6 +12,7 @@
     allow(dead_code, unused_imports, reason = "each sink type uses only part of the shared code")
 )]
 
+mod aliases;
 #[cfg(feature = "aws")]
 mod aws;
 mod channel;
@@ -48,6 +49,7 @@ mod tests;
 
 pub use peat_gateway_api_types::Target;
 
+pub use aliases::have_common_server;
 pub use channel::Channel;
 pub use credential_check::validate_credentials;
 pub use destination::{

@@ -15,8 +15,8 @@ use peat_gateway_state::{ReadError, Reader};
 use serde_json::json;
 
 use super::{
-    Destination, Invalid, NodeSettings, OpenContext, Server, Target, file, kafka, masking, nats,
-    postgres, redis, s3, server_url,
+    Destination, Invalid, NodeSettings, OpenContext, Server, Target, file, have_common_server,
+    kafka, masking, nats, postgres, redis, s3, server_url,
 };
 
 /// A sink's settings, with the operations that need the server's code.
@@ -187,16 +187,35 @@ impl Settings {
                 let omits_schema = options.omit_schema && sink.needs_state_payload();
                 format!("{} {omits_schema}", payload == Payload::State)
             }
+            _ => self.database(),
+        };
+        let hosts: BTreeSet<Server> = self.kind().hosts().into_iter().collect();
+        json!([hosts, self.place(), detail]).to_string()
+    }
+
+    /// Names the database on the servers that has the [place](Self::place); empty if they have none.
+    fn database(&self) -> String {
+        match &self.target {
             Target::Postgres(sink) => postgres::database(sink),
             Target::Redis(sink) => redis::database(sink).unwrap_or(0).to_string(),
-            Target::Nats(_)
+            Target::Kafka(_)
+            | Target::Nats(_)
             | Target::Webhook(_)
             | Target::File(_)
             | Target::S3(_)
             | Target::Mqtt(_) => String::new(),
-        };
-        let hosts: BTreeSet<Server> = self.kind().hosts().into_iter().collect();
-        json!([hosts, self.place(), detail]).to_string()
+        }
+    }
+
+    /// Whether two sinks may fill the same table, topic or stream. The platform's default servers count as any.
+    pub(crate) async fn may_share_destination(&self, other: &Self) -> bool {
+        let is_same_place = self.sink_type().name() == other.sink_type().name()
+            && self.place() == other.place()
+            && self.database() == other.database();
+        let ours: BTreeSet<Server> = self.kind().hosts().into_iter().collect();
+        let theirs: BTreeSet<Server> = other.kind().hosts().into_iter().collect();
+        is_same_place
+            && (ours.is_empty() || theirs.is_empty() || have_common_server(&ours, &theirs).await)
     }
 
     /// Whether the deletion of an erased document removes its content from the destination.

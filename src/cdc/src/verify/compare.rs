@@ -9,14 +9,18 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::record::{Cursor, DifferenceKind, Document, EventKind};
+use peat_gateway_state::record::{
+    Coverage, Cursor, DifferenceKind, Document, EventKind, SkipReason,
+};
 use peat_gateway_state::{ReadError, Reader, query};
 use tokio_util::sync::CancellationToken;
 
 use super::findings::{Findings, Verdict};
 use super::job::Verification;
+use super::leftovers::Leftovers;
 use super::replicas::{self, Replica, State};
 use super::{DocumentId, Error};
+use crate::coverage;
 use crate::dead_letters::overtaking::is_overtaken;
 use crate::erasures::{DeliveryHistory, Erased, Reach};
 use crate::snapshot::Snapshots;
@@ -43,6 +47,7 @@ struct Selection {
     formations: Vec<AppId>,
     /// The erased documents, which the destination must lack whatever the filter.
     erased: BTreeSet<DocumentId>,
+    leftovers: Leftovers,
 }
 
 impl Verification {
@@ -54,13 +59,17 @@ impl Verification {
         only: Option<BTreeSet<DocumentId>>,
         findings: &mut Findings,
     ) -> Result<(), Error> {
-        let (before, Selection { formations, erased }) =
+        let (before, Selection { formations, erased, leftovers }) =
             self.read(|this, view| Ok((this.delivered(view)?, this.selection(view)?))).await?;
         let only = only.map(Arc::new);
         let this = Arc::clone(self);
         let wanted = only.clone();
         let is_wanted = move |id: &DocumentId| {
-            let is_selected = || this.selects(&id.0, &id.1) || erased.contains(id);
+            let is_selected = || {
+                this.selects(&id.0, &id.1)
+                    || erased.contains(id)
+                    || leftovers.contains(&id.0, &id.1)
+            };
             wanted.as_ref().map_or_else(is_selected, |only| only.contains(id))
         };
         let replicas = replicas::read(&*self.opened.destination, &formations, is_wanted).await?;
@@ -77,6 +86,8 @@ impl Verification {
                 snapshots,
                 before,
                 now,
+                leftovers: this.leftovers(view)?,
+                coverage: coverage::current(view, &this.sink)?,
                 replicas,
                 stop,
                 verdicts: Vec::new(),
@@ -109,13 +120,13 @@ impl Verification {
     }
 
     fn selection(&self, view: &dyn Reader) -> Result<Selection, ReadError> {
-        let selected = &self.sink.filter.app_ids;
+        let leftovers = self.leftovers(view)?;
         let all = query::formations(view, &self.sink.org_id, None, usize::MAX)?.into_iter();
         // Whatever the destination still has of a deleted formation is a difference.
         let mut formations: BTreeSet<AppId> = all
             .map(|one| one.app_id)
             .chain(query::deleted_formations(view, &self.sink.org_id)?)
-            .filter(|app| selected.is_empty() || selected.contains(app))
+            .filter(|app| self.sink.filter.has_formation(app) || leftovers.has_formation(app))
             .collect();
         let history = DeliveryHistory::read(view, &self.sink)?;
         let erased = Erased::all(view, &self.sink.org_id)?;
@@ -125,10 +136,15 @@ impl Verification {
         Ok(Selection {
             formations: formations.into_iter().collect(),
             erased: erased.into_iter().map(|one| (one.app, one.key)).collect(),
+            leftovers,
         })
     }
 
-    fn selects(&self, app: &AppId, key: &DocumentKey) -> bool {
+    pub(super) fn leftovers(&self, view: &dyn Reader) -> Result<Leftovers, ReadError> {
+        Leftovers::read(view, &self.sink, &self.elsewhere)
+    }
+
+    pub(super) fn selects(&self, app: &AppId, key: &DocumentKey) -> bool {
         self.sink.filter.matches(app, key, EventKind::Snapshot)
     }
 }
@@ -141,6 +157,8 @@ struct Pass<'p> {
     before: Delivered,
     /// The progress in `view`.
     now: Delivered,
+    leftovers: Leftovers,
+    coverage: Coverage,
     /// The destination's documents that haven't been compared yet.
     replicas: HashMap<DocumentId, Replica>,
     stop: CancellationToken,
@@ -202,9 +220,14 @@ impl Pass<'_> {
         replica: Option<&Replica>,
     ) -> Result<Verdict, ReadError> {
         let live = head.filter(|head| !head.deleted);
-        // The document was written again after its erasure, and a repair must not send what the filter excludes.
         if live.is_some() && !self.job.selects(&id.0, &id.1) {
-            return Ok(Verdict::Ignored);
+            // It may instead have been written again after its erasure.
+            let is_left_over = replica.is_some() && self.leftovers.contains(&id.0, &id.1);
+            return Ok(match (is_left_over, self.now.blocked.contains(id)) {
+                (false, _) => Verdict::Ignored,
+                (true, true) => Verdict::Blocked(DifferenceKind::Extra),
+                (true, false) => Verdict::Differs { kind: DifferenceKind::Extra, sequence: None },
+            });
         }
         let kind = match (live, replica) {
             (Some(_), None) => DifferenceKind::Missing,
@@ -245,7 +268,10 @@ impl Pass<'_> {
             return Ok(false);
         }
         let State::Content(found) = replica.state else {
-            return Ok(replica.has_latest_change(head));
+            // Patches can't be compared by content, and these may have a field that the sink has dropped since.
+            let skip = self.coverage.skip_of(app, key, head);
+            let is_outdated = skip.is_some_and(|skip| skip.reason == SkipReason::Reformatted);
+            return Ok(replica.has_latest_change(head) && !is_outdated);
         };
         let opened = &self.job.opened;
         let snapshot = self.snapshots.of(app, key, head)?;

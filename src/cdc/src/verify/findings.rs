@@ -19,7 +19,8 @@ pub(super) enum Verdict {
     Ignored,
     /// The document has dead letters. A snapshot would overtake them, so it isn't repaired.
     Blocked(DifferenceKind),
-    /// `sequence` is that of the document's latest event, or `None` if the gateway doesn't have the document.
+    /// `sequence` is that of the document's latest event, or `None` if the gateway doesn't have the document, or the
+    /// filter excludes it.
     Differs {
         kind: DifferenceKind,
         sequence: Option<u64>,

@@ -10,11 +10,12 @@ use peat_gateway_host::causes::chain;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::ReportJob;
 use peat_gateway_state::ids::{OrgId, SinkId};
-use peat_gateway_state::record::{JobProgress, Sink};
+use peat_gateway_state::record::{JobProgress, Sink, SinkKind};
 use peat_gateway_state::{Command, Outcome, Reader, query};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::findings::{Findings, Mode};
+use super::leftovers::other_destinations;
 use super::{Environment, Error};
 use crate::gate::Gates;
 use crate::journal::ReplicatedJournal;
@@ -44,6 +45,8 @@ pub(super) struct Verification {
     /// The sink when the job started.
     pub(super) sink: Sink,
     pub(super) opened: Opened,
+    /// The destinations of the organization's sinks that deliver elsewhere.
+    pub(super) elsewhere: Vec<SinkKind>,
     pub(super) gates: Arc<Gates>,
     pub(super) journal: Arc<ReplicatedJournal>,
     pub(super) reporter: Arc<Reporter>,
@@ -94,9 +97,13 @@ async fn verify(
         (true, false) => Mode::Paused,
     };
     let opened = Box::pin(open::for_verification(journal, settings, &sink)).await?;
+    let org_id = sink.org_id.clone();
+    let sinks = work.read(move |view| query::sinks(view, &org_id, None, usize::MAX)).await?;
+    let elsewhere = other_destinations(&sink, sinks).await;
     let verification = Arc::new(Verification {
         sink,
         opened,
+        elsewhere,
         gates: Arc::clone(gates),
         journal: Arc::clone(journal),
         reporter,

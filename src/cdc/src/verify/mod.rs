@@ -12,6 +12,7 @@
 mod compare;
 mod findings;
 mod job;
+mod leftovers;
 mod repair;
 mod replicas;
 

@@ -8,7 +8,9 @@ use peat_gateway_crypto::sha256;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
 use peat_gateway_state::query::{self, JournaledEvent, erased_document};
-use peat_gateway_state::record::{DeletionReason, EventKind, JournalEvent, Provenance, event_id};
+use peat_gateway_state::record::{
+    DeletionReason, Document, EventKind, JournalEvent, Provenance, event_id,
+};
 use peat_gateway_state::{ReadError, Reader};
 
 use super::findings::Findings;
@@ -27,6 +29,8 @@ struct Repair {
     id: DocumentId,
     /// The sequence at which the document was compared; `None` if the gateway didn't have it.
     sequence: Option<u64>,
+    /// Whether it removes a live document that the filter excludes.
+    is_leftover: bool,
     delivery: Delivery,
 }
 
@@ -66,15 +70,23 @@ impl Verification {
         while batch.len() < limits.batch_events.clamp(1, BATCH_DOCUMENTS_MAX)
             && let Some((id, sequence)) = queue.pop_front()
         {
-            let current = snapshot::document(view, &self.sink.org_id, &id.0, &id.1)?;
-            let event = current.map_or_else(|| self.tombstone(view, &id.0, &id.1), Ok)?;
+            let (app, key) = &id;
+            let head = query::document(view, &self.sink.org_id, app, key)?;
+            let excluded = head.filter(|head| !head.deleted && !self.selects(app, key));
+            let event = match &excluded {
+                Some(head) => self.tombstone(view, app, key, Some(head))?,
+                None => match snapshot::document(view, &self.sink.org_id, app, key)? {
+                    Some(current) => current,
+                    None => self.tombstone(view, app, key, None)?,
+                },
+            };
             let delivery = self.opened.renderer.delivery(&event, true);
             bytes += delivery.body.len();
             if bytes > limits.batch_bytes && !batch.is_empty() {
                 queue.push_front((id, sequence));
                 break;
             }
-            batch.push(Repair { id, sequence, delivery });
+            batch.push(Repair { id, sequence, is_leftover: excluded.is_some(), delivery });
         }
         Ok(batch)
     }
@@ -113,27 +125,37 @@ impl Verification {
     /// Drops the repairs of documents that have an event which the worker may deliver, or has delivered since.
     fn still_current(&self, view: &dyn Reader, batch: Vec<Repair>) -> Result<Vec<Repair>, Error> {
         let delivered = self.delivered(view)?;
+        let leftovers = self.leftovers(view)?;
+        // Otherwise, a wider filter wouldn't report that the destination lacks what this repair removes.
+        let coverage = query::coverage(view, &self.sink)?;
+        let is_removal_recorded = coverage.filter == self.sink.filter && coverage.filter_after == 0;
         let mut current = Vec::new();
         for repair in batch {
-            let head = query::document(view, &self.sink.org_id, &repair.id.0, &repair.id.1)?;
-            if head.as_ref().and_then(|head| head.sequence) == repair.sequence
-                && head.is_none_or(|head| delivered.covers(&head))
-                && !delivered.blocked.contains(&repair.id)
-            {
+            let (app, key) = &repair.id;
+            let is_current = if repair.is_leftover {
+                is_removal_recorded && leftovers.contains(app, key)
+            } else {
+                let head = query::document(view, &self.sink.org_id, app, key)?;
+                head.as_ref().and_then(|head| head.sequence) == repair.sequence
+                    && head.is_none_or(|head| delivered.covers(&head))
+            };
+            if is_current && !delivered.blocked.contains(&repair.id) {
                 current.push(repair);
             }
         }
         Ok(current)
     }
 
-    /// Returns a tombstone for a document that the gateway doesn't have.
+    /// Returns a tombstone for a document that the gateway doesn't have or, with its `head`, that the filter excludes. That
+    /// one takes the position of the latest event, so that it follows what the destination has, and precedes what comes.
     fn tombstone(
         &self,
         view: &dyn Reader,
         app: &AppId,
         key: &DocumentKey,
+        head: Option<&Document>,
     ) -> Result<JournaledEvent, ReadError> {
-        let erased = erased_document(view, &self.sink.org_id, app, key)?;
+        let erased = erased_document(view, &self.sink.org_id, app, key)?.filter(|_| head.is_none());
         // The ID is unique, so that consumers don't discard the event as a duplicate of an earlier repair.
         let change_hash = Hash32(sha256::digest(ulid::Ulid::generate().to_bytes()));
         let event = JournalEvent {
@@ -142,7 +164,7 @@ impl Verification {
             document: key.clone(),
             kind: EventKind::Tombstone,
             change_hash,
-            document_sequence: 0,
+            document_sequence: head.map_or(0, |head| head.document_sequence),
             observed_at: unix_ms(),
             actor: erased.map(|_| DeletionReason::Erased.actor()).unwrap_or_default(),
             patches: b"[]".to_vec(),
@@ -151,6 +173,6 @@ impl Verification {
             images: None,
             device_time: None,
         };
-        Ok(JournaledEvent { sequence: 0, event })
+        Ok(JournaledEvent { sequence: head.and_then(|head| head.sequence).unwrap_or(0), event })
     }
 }

@@ -8,6 +8,8 @@ use peat_gateway_config::Process;
 
 use super::Arguments;
 use crate::Failure;
+use crate::confirm::Confirm;
+use crate::dry_run::DryRun;
 use crate::fields::{columns, field};
 use crate::output::{self, Column, Format};
 
@@ -21,10 +23,14 @@ pub enum Verb {
         #[arg(long)]
         mine: bool,
     },
-    /// Revoke a session on all nodes
+    /// Revoke a session on all nodes; another person's API tokens are suspended until they sign in again
     End {
         /// Session ID as shown by `session list`, or the name of a user who has one session
         id: String,
+        #[command(flatten)]
+        dry_run: DryRun,
+        #[command(flatten)]
+        confirm: Confirm,
     },
 }
 
@@ -73,8 +79,9 @@ pub(crate) async fn run(
                 .query(&MineQuery { mine: Some(mine) });
             context.list(request, SESSIONS).await
         }
-        Verb::End { id } => {
-            context.execute(requests::end_session(context.session_id(org, &id).await?)).await
+        Verb::End { id, dry_run, confirm } => {
+            let request = requests::end_session(context.session_id(org, &id).await?);
+            dry_run.delete(&context, request, &confirm).await.map(drop)
         }
     }
 }

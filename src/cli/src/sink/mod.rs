@@ -19,12 +19,12 @@ use peat_gateway_config::Process;
 use peat_gateway_config::duration::seconds_within;
 use serde_json::Value;
 
-use super::confirm::Warnings;
+use super::confirm::{Confirm, Warnings};
+use super::dry_run::{self, DryRun};
 use super::fields::{columns, field, items};
 use super::input::one_of;
 use super::leading::{self, FormationFilter};
 use super::output::{Column, Format, table_cell};
-use super::overview::DryRun;
 use super::{Connection, Context, Failure, amount, durations};
 use destination::Destination;
 
@@ -128,6 +128,8 @@ enum Verb {
         target: Target,
         #[command(flatten)]
         dry_run: DryRun,
+        #[command(flatten)]
+        confirm: Confirm,
     },
     /// Show or set which encoded or encrypted content a sink receives as JSON
     Decode(crate::decoding::Decode),
@@ -191,6 +193,10 @@ enum Verb {
         target: Target,
         #[command(flatten)]
         position: Position,
+        #[command(flatten)]
+        dry_run: DryRun,
+        #[command(flatten)]
+        confirm: Confirm,
     },
     /// Inspect, redrive and discard dead letters (events that a sink rejected)
     #[command(subcommand)]
@@ -288,16 +294,22 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Repair { sink, decline } => {
             return coverage::repair(&context, org, &sink, decline).await;
         }
-        Verb::Seek { target, position } => {
+        Verb::Seek { target, position, dry_run, confirm } => {
             let to = (position.to)
                 .or_else(|| position.sequence.map(SeekPosition::Sequence))
                 .or_else(|| position.time.map(SeekPosition::TimeMs))
                 .expect("clap requires one position");
-            requests::seek_sink(org, target.sink, &SeekBody { to }).if_match(target.if_match)
+            let request =
+                requests::seek_sink(org, target.sink, &SeekBody { to }).if_match(target.if_match);
+            if dry_run.is_set() {
+                return dry_run::print(&context, request).await;
+            }
+            dry_run::confirm_effects(&context, request.clone(), &confirm).await?;
+            request
         }
-        Verb::Delete { target, dry_run } => {
+        Verb::Delete { target, dry_run, confirm } => {
             let request = requests::delete_sink(org, target.sink).if_match(target.if_match);
-            return dry_run.delete(&context, request).await;
+            return dry_run.delete(&context, request, &confirm).await.map(drop);
         }
         Verb::Create { destination, from_snapshot, from_now, from_earliest, test, warnings } => {
             let starts = [

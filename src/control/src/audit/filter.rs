@@ -1,5 +1,6 @@
 //! Decides which audit entries a search matches.
 
+use peat_gateway_api_types::derived_names::sink_name;
 use peat_gateway_state::audit_text::AuditTarget;
 use peat_gateway_state::description::{
     DEVICE_NAME_DETAIL, RESOURCE_NAME_DETAIL, device_names, resource_name,
@@ -19,7 +20,7 @@ pub struct Search {
     pub actor: Option<String>,
     /// Any of these actions; empty for all.
     pub actions: Vec<AuditAction>,
-    /// A target, including everything nested under it.
+    /// A target, including everything nested under it, or a target as the UI abbreviates it.
     pub target: Option<String>,
     /// A result, or `refused` to match any rejection.
     pub result: Option<String>,
@@ -73,7 +74,7 @@ impl Search {
         let targets = targets(reader, entry)?;
         let devices = devices(reader, entry)?;
         let has_target = |parent: &String| {
-            targets.iter().any(|one| is_within(one, parent))
+            targets.iter().any(|one| is_within(one, parent) || is_abbreviated_as(one, parent))
                 || devices.iter().any(|name| is_device(parent, entry, name))
         };
         let has_text = |part: &String| {
@@ -110,6 +111,9 @@ fn targets(reader: &dyn Reader, entry: &AuditEntry) -> Result<Vec<String>, ReadE
         let noted = AuditTarget::parse(&entry.target).api_token_name();
         let names = recorded.chain(&current).map(String::as_str).chain(noted);
         targets.extend(names.map(|name| entry.target.replacen(id, name, 1)));
+        if entry.target.starts_with("sink/") {
+            targets.push(entry.target.replacen(id, &sink_name(None, id), 1));
+        }
     }
     Ok(targets)
 }
@@ -121,10 +125,44 @@ fn is_within(target: &str, parent: &str) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', ':']))
 }
 
+/// Returns whether `shown` is a target without its kind, or only its note. An ellipsis stands for the middle of an ID.
+fn is_abbreviated_as(target: &str, shown: &str) -> bool {
+    let without_kind = target.split_once('/').map(|(_, rest)| rest);
+    let note = AuditTarget::parse(target).note;
+    [without_kind, note].into_iter().flatten().any(|text| {
+        let mut parts = shown.split('…');
+        let Some(mut rest) = parts.next().and_then(|first| text.strip_prefix(first)) else {
+            return false;
+        };
+        for part in parts {
+            let Some((_, after)) = rest.split_once(part) else { return false };
+            rest = after;
+        }
+        rest.is_empty()
+    })
+}
+
 fn mentions(entry: &AuditEntry, targets: &[String], part: &str) -> bool {
     let details = entry.details.iter().flatten();
     let texts =
         details.flat_map(|detail| [&detail.name, &detail.value].into_iter().chain(&detail.before));
     texts.chain(targets).any(|text| text.to_lowercase().contains(part))
         || entry.hash.to_string() == part
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_target_is_found_in_each_abbreviated_form() {
+        let target = "token/acme/field/0123456789abcdef0123456789abcdef: trucks";
+        for shown in ["trucks", "acme/field/01234567…abcdef: trucks"] {
+            assert!(is_abbreviated_as(target, shown), "{shown}");
+        }
+        for other in ["truck", "acme", "acme/field/01234567…ffffff: trucks", "field/0…: trucks"]
+        {
+            assert!(!is_abbreviated_as(target, other), "{other}");
+        }
+    }
 }

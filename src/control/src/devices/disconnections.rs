@@ -1,12 +1,12 @@
 //! Lists the devices that an action would disconnect, so that an operator can confirm it.
 
 use peat_gateway_api_types::AffectedDevice;
+use peat_gateway_auth::service::DryRun;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::command::RevokeCertificate;
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::record::{Formation, MeshAccess};
-use peat_gateway_state::{Actor, Command, EntryPosition, Envelope, Reader, apply, codec, query};
+use peat_gateway_state::{Actor, Command, Envelope, Reader, query};
 
 use crate::access::{Operation, Resource, authorize};
 use crate::devices::presence::Links;
@@ -163,10 +163,13 @@ fn revoked(
         request_id: String::new(),
         method: None,
     };
-    let entry = codec::encode(&Envelope::new(actor, Command::RevokeCertificate(command)));
-    let position = EntryPosition { index: index + 1, term: 0, time_ms: unix_ms() };
-    let mut after = Overlay::new(reader);
-    apply(&mut after, &position, &entry).map_err(Error::internal)?;
+    let envelope = Envelope::new(actor, Command::RevokeCertificate(command));
+    // The revocation itself reports why it is rejected.
+    let after = match DryRun::new(reader, index, &envelope) {
+        Ok(run) => run.after,
+        Err(error) if error.kind == Kind::Internal => return Err(error),
+        Err(_) => return Ok(Vec::new()),
+    };
     select(reader, formation, |key, is_connected| {
         let revocation = query::revocation(&after, &formation.org_id, &formation.app_id, key)?;
         Ok(is_connected && revocation.is_some())

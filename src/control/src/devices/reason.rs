@@ -12,7 +12,7 @@ use super::roster::Roster;
 /// How long after a contact through a relay a device counts as relayed.
 const RELAYED_MS_MAX: u64 = 120_000;
 
-/// Why a device is silent or disconnected. Times are Unix ms. It is displayed as a clause about the device.
+/// Why a device is silent, disconnected, or not known to be connected. Times are Unix ms. It is displayed as a clause about the device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// Its mesh library is or recently was in contact, but its application has stopped writing.
@@ -35,6 +35,8 @@ pub enum Reason {
         /// The number of documents.
         count: u64,
     },
+    /// It has no connection, and hasn't had the time to reconnect yet.
+    AwaitingReconnect,
     /// It is in contact through another device.
     Relayed,
     /// It connected once, briefly.
@@ -51,6 +53,7 @@ impl Reason {
             Self::ContactOverdue { .. } => "contact_overdue",
             Self::CertificateExpired { .. } => "certificate_expired",
             Self::DocumentsOutstanding { .. } => "documents_outstanding",
+            Self::AwaitingReconnect => "awaiting_reconnect",
             Self::Relayed => "relayed",
             Self::PassingClient => "passing_client",
             Self::FormerKey => "former_key",
@@ -82,6 +85,9 @@ impl fmt::Display for Reason {
             Self::DocumentsOutstanding { count } => {
                 write!(formatter, "it left {count} documents outstanding")
             }
+            Self::AwaitingReconnect => {
+                formatter.write_str("it has no connection now, and may be reconnecting")
+            }
             Self::Relayed => formatter.write_str("it is in contact through another device"),
             Self::PassingClient => {
                 formatter.write_str("it connected once, briefly, so no contact is expected")
@@ -99,6 +105,7 @@ impl Roster {
         match self.state(device) {
             PresenceState::Silent => Some(self.reason_for_silence(device)),
             PresenceState::Disconnected => self.reason_for_absence(device),
+            PresenceState::Connected if !device.is_connected() => Some(Reason::AwaitingReconnect),
             _ => None,
         }
     }

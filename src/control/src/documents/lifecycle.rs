@@ -1,8 +1,8 @@
-//! Collection policies, erasure, the resolution of divergences, and the counts of documents. (ADR 0062)
+//! Erasure, the resolution of divergences, and the counts of documents. (ADR 0062)
 
-use peat_gateway_api_types::{DocumentStatus, DocumentTotalsView, PoliciesBody, PoliciesView};
+use peat_gateway_api_types::{DocumentStatus, DocumentTotalsView};
 use peat_gateway_cdc::Erased;
-use peat_gateway_state::command::{ChangeDocument, Command, SetPolicies};
+use peat_gateway_state::command::{ChangeDocument, Command};
 use peat_gateway_state::ids::{DocumentKey, Hash32};
 use peat_gateway_state::query::erased_document;
 use peat_gateway_state::record::{DeletionReason, DocumentAction, Formation};
@@ -18,62 +18,6 @@ use crate::{Call, Error, Page, Reply};
 const NEAR_QUOTA_PERCENT: u64 = 80;
 
 impl Documents {
-    /// Returns a formation's collection policies.
-    ///
-    /// # Errors
-    /// `not_found`.
-    pub async fn policies(
-        &self,
-        call: &Call,
-        ids: (&str, &str),
-    ) -> Result<Reply<PoliciesView>, Error> {
-        let (org, app) = ids;
-        authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
-        let scope = FormationRef::parse(org, app)?;
-        let snapshot = self.store.read(call).await?;
-        scope.formation(&snapshot)?;
-        let stored = query::collection_policies(snapshot.reader(), &scope.org, &scope.app)?;
-        let mut view = PoliciesView::default();
-        view.peat_defaults = stored.has_peat_defaults();
-        view.policies = stored.policies.into_iter().map(Into::into).collect();
-        view.revision = stored.revision;
-        Ok(Reply { value: view, index: snapshot.index() })
-    }
-
-    /// Replaces a formation's collection policies.
-    ///
-    /// # Errors
-    /// `not_found`, `invalid_settings`, `precondition_failed`, `version_not_enabled`. Policies that may delete stored
-    /// documents need the permission to change retention, and fall under the two-person rule.
-    pub async fn set_policies(
-        &self,
-        call: &Call,
-        ids: (&str, &str),
-        expected_revision: Option<u64>,
-        body: &PoliciesBody,
-    ) -> Result<Reply<PoliciesView>, Error> {
-        let (org, app) = ids;
-        authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
-        let invalid = |(pointer, rule): (String, String)| {
-            Error::field("invalid_settings", &pointer, format!("{pointer} {rule}"))
-        };
-        let scope = FormationRef::parse(org, app)?;
-        let policies = body.to_policies().map_err(invalid)?;
-        let snapshot = self.store.read_linearizable(0).await?;
-        scope.formation(&snapshot)?;
-        let has_defaults = query::collection_policies(snapshot.reader(), &scope.org, &scope.app)?
-            .has_peat_defaults();
-        let mut view = PoliciesView::default();
-        view.peat_defaults = body.peat_defaults.unwrap_or(has_defaults);
-        view.policies = policies.iter().cloned().map(Into::into).collect();
-        let mut command = SetPolicies::new((scope.org, scope.app), expected_revision, policies);
-        // Repeating the stored value works before an upgrade is finished, too.
-        command.peat_defaults = body.peat_defaults.filter(|is_on| *is_on != has_defaults);
-        let index = self.store.propose(call, Command::SetPolicies(command)).await?.index;
-        view.revision = index;
-        Ok(Reply { value: view, index })
-    }
-
     /// Returns why a document is deleted, and what is still being done to it.
     ///
     /// # Errors

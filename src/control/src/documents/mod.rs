@@ -9,6 +9,7 @@ pub mod history_retention;
 pub mod lifecycle;
 pub mod listing;
 mod open_listings;
+mod policies;
 pub mod queries;
 mod query_thread;
 mod remainders;

@@ -1,9 +1,8 @@
 //! Decides a device's request to join a mesh.
 
-use peat_gateway_auth::service::expiry_time;
+use peat_gateway_auth::service::{DryRun, expiry_time};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_identity::PollResult;
-use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::audit_text::TokenPrincipal;
 use peat_gateway_state::command::{Entitlement, IssueCertificate, RequestEnrollment};
 use peat_gateway_state::ids::{MeshNodeId, PublicKey, ScopedId};
@@ -12,7 +11,7 @@ use peat_gateway_state::record::{
     AdmissionBasis, Certificate, EnrollmentPolicy, EnrollmentRequest, EnrollmentToken, Formation,
     FormationStatus, Grantee, Tier,
 };
-use peat_gateway_state::{Actor, Command, EntryPosition, Envelope, Outcome, apply, codec, query};
+use peat_gateway_state::{Actor, Command, Envelope, Outcome, query};
 use zeroize::Zeroizing;
 
 use super::attempts::DeviceRequest;
@@ -352,14 +351,7 @@ struct Issuance {
 /// # Errors
 /// The rejection that `apply` would return. It has no audit entry, so the caller must count it.
 pub(super) fn dry_run(snapshot: &Snapshot, envelope: &Envelope) -> Result<Outcome, Error> {
-    // Client commands don't depend on the term.
-    let position = EntryPosition { index: snapshot.index() + 1, term: 0, time_ms: unix_ms() };
-    let mut rows = Overlay::new(snapshot.reader());
-    let applied = apply(&mut rows, &position, &codec::encode(envelope)).map_err(Error::internal)?;
-    match applied.outcome {
-        Outcome::Rejected(rejection) => Err(Error { audited: false, ..rejection.into() }),
-        outcome => Ok(outcome),
-    }
+    Ok(DryRun::new(snapshot.reader(), snapshot.index(), envelope)?.outcome)
 }
 
 /// Decides the next step for an applicant, based on this view.

@@ -9,6 +9,8 @@ pub mod moves;
 pub mod removal;
 pub mod usage;
 
+use peat_gateway_api_types::OrganizationView;
+use peat_gateway_auth::service::DryRun;
 use peat_gateway_state::command::{
     CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization,
 };
@@ -107,14 +109,34 @@ impl Organizations {
         display_name: Option<String>,
         quotas: QuotaChanges,
     ) -> Result<Reply<Organization>, Error> {
-        authorize(&call.caller, Operation::UpdateOrganization, Resource::Organization(org))?;
-        if quotas != QuotaChanges::default() {
-            authorize(&call.caller, Operation::ChangeQuotas, Resource::Organization(org))?;
-        }
-        check_quotas(&quotas)?;
-        let command =
-            UpdateOrganization { org_id: org_id(org)?, expected_revision, display_name, quotas };
-        organization(self.store.propose(call, Command::UpdateOrganization(command)).await?)
+        let command = update(call, org, expected_revision, display_name, quotas)?;
+        organization(self.store.propose(call, command).await?)
+    }
+
+    /// Returns an organization as [`Organizations::update`] would leave it, with the quotas that it would exhaust.
+    ///
+    /// # Errors
+    /// As for the update.
+    pub async fn preview_update(
+        &self,
+        call: &Call,
+        org: &str,
+        expected_revision: Option<u64>,
+        display_name: Option<String>,
+        quotas: QuotaChanges,
+    ) -> Result<Reply<OrganizationView>, Error> {
+        let command = update(call, org, expected_revision, display_name, quotas)?;
+        let describe = |run: DryRun<'_>| {
+            let Outcome::Organization(updated) = run.outcome else {
+                return Err(unexpected(&run.outcome));
+            };
+            let stored = query::organization(run.before, &updated.org_id)?
+                .ok_or_else(|| Error::not_found("organization", updated.org_id.as_str()))?;
+            let effects = usage::exhausted_quotas(run.before, &stored, &updated)?;
+            let unsaved = Organization { revision: stored.revision, ..updated };
+            Ok(OrganizationView { effects: Some(effects), ..unsaved.into() })
+        };
+        self.store.dry_run(call, command, describe).await
     }
 
     /// Deletes an organization and all of its resources. Its audit chain is retained.
@@ -132,6 +154,23 @@ impl Organizations {
         let reply = self.store.propose(call, Command::DeleteOrganization(command)).await?;
         Ok(reply.map(|_| ()))
     }
+}
+
+fn update(
+    call: &Call,
+    org: &str,
+    expected_revision: Option<u64>,
+    display_name: Option<String>,
+    quotas: QuotaChanges,
+) -> Result<Command, Error> {
+    authorize(&call.caller, Operation::UpdateOrganization, Resource::Organization(org))?;
+    if quotas != QuotaChanges::default() {
+        authorize(&call.caller, Operation::ChangeQuotas, Resource::Organization(org))?;
+    }
+    check_quotas(&quotas)?;
+    let command =
+        UpdateOrganization { org_id: org_id(org)?, expected_revision, display_name, quotas };
+    Ok(Command::UpdateOrganization(command))
 }
 
 fn organization(reply: Reply<Outcome>) -> Result<Reply<Organization>, Error> {

@@ -1,9 +1,10 @@
 //! Previews what a deletion would remove. A preview requires permission to delete, and changes nothing.
 
-use peat_gateway_api_types::DeletionPreview as Removal;
-use peat_gateway_state::ids::SinkId;
+use peat_gateway_api_types::derived_names::sink_name;
+use peat_gateway_api_types::{DeletionPreview as Removal, Effect, Impact, SinkSettings};
+use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::record::{Formation, Sink};
+use peat_gateway_state::record::{ApiToken, Formation, Provider, RoleBinding, Sink};
 use peat_gateway_state::{Reader, query};
 
 use crate::access::{Operation, Resource, authorize};
@@ -54,7 +55,7 @@ impl Deletions {
         let org = org_id(org)?;
         self.store
             .read_blocking(call, move |reader, _| {
-                let (revision, formations, sinks) = match part {
+                let (revision, formations, sinks) = match &part {
                     Part::Whole => {
                         let found = query::organization(reader, &org)?
                             .ok_or_else(|| Error::not_found("organization", org.as_str()))?;
@@ -62,13 +63,13 @@ impl Deletions {
                         (found.revision, formations, query::sinks(reader, &org, None, usize::MAX)?)
                     }
                     Part::Formation(app) => {
-                        let found = query::formation(reader, &org, &app_id(&app)?)?
-                            .ok_or_else(|| Error::not_found("formation", &app))?;
+                        let found = query::formation(reader, &org, &app_id(app)?)?
+                            .ok_or_else(|| Error::not_found("formation", app))?;
                         (found.revision, vec![found], Vec::new())
                     }
                     Part::Sink(sink) => {
-                        let found = query::sink(reader, &org, &SinkId::from_trusted(&sink))?
-                            .ok_or_else(|| Error::not_found("sink", &sink))?;
+                        let found = query::sink(reader, &org, &SinkId::from_trusted(sink))?
+                            .ok_or_else(|| Error::not_found("sink", sink))?;
                         (found.revision, Vec::new(), vec![found])
                     }
                 };
@@ -81,7 +82,13 @@ impl Deletions {
                         detail,
                     ));
                 }
-                count(reader, &formations, &sinks)
+                let mut removal = count(reader, &formations, &sinks)?;
+                removal.effects = removed(&removal);
+                if matches!(part, Part::Whole) {
+                    removal.effects.extend(removed_settings(reader, &org)?);
+                }
+                removal.effects.extend(kept(&part, &removal, &sinks));
+                Ok(removal)
             })
             .await
     }
@@ -106,4 +113,65 @@ fn count(reader: &dyn Reader, formations: &[Formation], sinks: &[Sink]) -> Resul
         removal.undelivered_events = removal.undelivered_events.max(behind);
     }
     Ok(removal)
+}
+
+fn removed(removal: &Removal) -> Vec<Effect> {
+    let connected = removal.connected_devices.len() as u64;
+    let counts = [
+        (removal.formations, "formations", "Formations, with their roots of trust"),
+        (connected, "connections", "Connections of devices to the gateway"),
+        (removal.certificates, "certificates", "Valid certificates"),
+        (removal.tokens, "tokens", "Enrollment tokens"),
+        (removal.waiting_devices, "waiting_devices", "Devices that are pending approval"),
+        (removal.documents, "documents", "Documents, with their history"),
+        (removal.sinks, "sinks", "Sinks, with their credentials"),
+        (removal.dead_letters, "dead_letters", "Dead letters"),
+        (removal.undelivered_events, "undelivered_events", "Events that aren't delivered yet"),
+    ];
+    counts
+        .into_iter()
+        .filter_map(|(count, code, what)| Impact::Removed.on(count, code, what))
+        .collect()
+}
+
+/// Counts what an organization owns apart from its formations and sinks.
+fn removed_settings(reader: &dyn Reader, org: &OrgId) -> Result<Vec<Effect>, Error> {
+    let owner = Some(org);
+    let providers = query::owned_by::<Provider>(reader, owner)?;
+    let bindings = query::owned_by::<RoleBinding>(reader, owner)?;
+    let api_tokens = query::owned_by::<ApiToken>(reader, owner)?;
+    let counts = [
+        (query::notifiers(reader, owner)?.len(), "notifiers", "Notifiers"),
+        (providers.len(), "providers", "Identity providers"),
+        (bindings.len(), "role_bindings", "Granted roles"),
+        (api_tokens.len(), "api_tokens", "API tokens"),
+        (query::rules(reader, org)?.len(), "rules", "Admission rules"),
+    ];
+    let effects = counts.map(|(count, code, what)| Impact::Removed.on(count as u64, code, what));
+    Ok(effects.into_iter().flatten().collect())
+}
+
+/// Names the copies that a deletion doesn't reach.
+fn kept(part: &Part, removal: &Removal, sinks: &[Sink]) -> Vec<Effect> {
+    let mut places = Vec::new();
+    for sink in sinks {
+        let name = sink_name(sink.name.as_deref(), sink.sink_id.as_str());
+        let kind = SinkSettings::kind_of(&sink.sink_type);
+        let what =
+            format!("Everything that the sink {name} has delivered, at its {kind} destination");
+        places.push(("delivered", what));
+    }
+    if matches!(part, Part::Formation(_)) {
+        let what =
+            "What sinks have delivered, at their destinations, unless deletions are sent to them";
+        places.push(("delivered", what.to_owned()));
+    }
+    if removal.formations > 0 {
+        places.push(("device_copies", "Documents and credentials on the devices".to_owned()));
+    }
+    if !matches!(part, Part::Sink(_)) {
+        places.push(("audit_log", "The audit log, on the gateway".to_owned()));
+        places.push(("backups", "The copies in earlier backups".to_owned()));
+    }
+    places.into_iter().map(|(code, what)| Impact::Kept.uncounted(code, what)).collect()
 }

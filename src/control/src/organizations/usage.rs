@@ -1,11 +1,13 @@
 //! An organization's quota usage.
 
-use peat_gateway_api_types::{FormationSummary, FormationUsage, QuotaUse, Status, Usage};
+use peat_gateway_api_types::{
+    Effect, FormationSummary, FormationUsage, Impact, QuotaUse, Status, Usage,
+};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::cursor_lag;
 use peat_gateway_state::record::{
-    Cursor, Due, Formation, FormationStatus, OrganizationQuotas, Peer,
+    Cursor, Due, Formation, FormationStatus, Organization, OrganizationQuotas, Peer, Sink,
 };
 use peat_gateway_state::{Reader, Space, keys, query};
 
@@ -98,6 +100,7 @@ fn usage_of(
         sinks: quota(counters.sinks, quotas.max_cdc_sinks),
         enrollments_last_hour: quota(enrollments.sum::<u64>(), quotas.max_enrollments_per_hour),
         journal_bytes: quota(counters.journal_bytes, quotas.max_journal_bytes),
+        undelivered_journal_bytes: undelivered_bytes(reader, org, |_| true)?,
         by_formation: formations
             .iter()
             .map(|one| of_formation(reader, one, quotas))
@@ -128,6 +131,8 @@ const CONSEQUENCES: [&str; QUOTA_NAMES.len()] = [
 ];
 /// The share of each quota from which an organization is warned. A lagging sink is suspended at 80 % of the journal's.
 const WARNING_PERCENT: [u128; QUOTA_NAMES.len()] = [80, 80, 80, 50, 80, 80];
+/// The share of each quota at which its consequence begins.
+const USABLE_PERCENT: [u128; QUOTA_NAMES.len()] = [100, 100, 100, 80, 100, 100];
 
 /// A quota that is mostly used.
 #[derive(Debug)]
@@ -163,47 +168,79 @@ pub fn near_quotas(reader: &dyn Reader) -> Result<Vec<NearQuota>, Error> {
     let mut near = Vec::new();
     // Every node calls this every few seconds, and an organization without formations and sinks uses no quota.
     for organization in query::organizations_in_use(reader)? {
-        let org = &organization.org_id;
-        let mut usage = usage_of(
-            reader,
-            org,
-            &organization.quotas,
-            &query::formations(reader, org, None, usize::MAX)?,
-        )?;
-        usage.journal_bytes.used = undelivered_bytes(reader, org, usage.journal_bytes.used)?;
-        let own =
-            [&usage.formations, &usage.sinks, &usage.enrollments_last_hour, &usage.journal_bytes];
-        let of_formations = (usage.by_formation.iter()).flat_map(|one| {
-            [(4, &one.certificates, Some(&one.app_id)), (5, &one.documents, Some(&one.app_id))]
-        });
-        let all =
-            own.into_iter().enumerate().map(|(at, used)| (at, used, None)).chain(of_formations);
-        for (at, &QuotaUse { used, allowed }, app) in all {
-            if allowed > 0 && u128::from(used) * 100 >= u128::from(allowed) * WARNING_PERCENT[at] {
-                let quota = QUOTA_NAMES[at];
-                let consequence = CONSEQUENCES[at];
-                near.push(NearQuota {
-                    org: org.to_string(),
-                    app: app.cloned(),
-                    quota,
-                    used,
-                    allowed,
-                    consequence,
-                    counts: COUNTED[at],
-                });
-            }
-        }
+        let is_near = |(at, one): &(usize, NearQuota)| {
+            let used = u128::from(one.used) * 100;
+            one.allowed > 0 && used >= u128::from(one.allowed) * WARNING_PERCENT[*at]
+        };
+        let all = quotas_in_use(reader, &organization)?.into_iter();
+        near.extend(all.filter(is_near).map(|(_, one)| one));
     }
     Ok(near)
 }
 
-/// Estimates how much of a journal its slowest sink still needs. The rest is trimmed when the space is needed, so a busy
+/// Describes the quotas that `updated` lowers to their usage or below.
+pub(super) fn exhausted_quotas(
+    reader: &dyn Reader,
+    stored: &Organization,
+    updated: &Organization,
+) -> Result<Vec<Effect>, Error> {
+    let mut effects = Vec::new();
+    let before = quotas_in_use(reader, stored)?;
+    for ((at, old), (_, new)) in before.into_iter().zip(quotas_in_use(reader, updated)?) {
+        let NearQuota { app, used, allowed, counts, consequence, .. } = new;
+        let usable = u128::from(allowed) * USABLE_PERCENT[at];
+        if allowed < old.allowed && u128::from(used) * 100 >= usable {
+            let place = app.map(|app| format!(" in {app}")).unwrap_or_default();
+            let description = format!(
+                "Current {counts}{place}, against a new quota of {allowed} ({consequence})"
+            );
+            effects.extend(Impact::Changed.on(used, "quota_reached", description));
+        }
+    }
+    Ok(effects)
+}
+
+/// Returns the usage of each of an organization's quotas, with the quota's position in [`QUOTA_NAMES`].
+fn quotas_in_use(
+    reader: &dyn Reader,
+    organization: &Organization,
+) -> Result<Vec<(usize, NearQuota)>, Error> {
+    let org = &organization.org_id;
+    let formations = query::formations(reader, org, None, usize::MAX)?;
+    let mut usage = usage_of(reader, org, &organization.quotas, &formations)?;
+    usage.journal_bytes.used = undelivered_bytes(reader, org, |sink| sink.enabled)?;
+    let own = [&usage.formations, &usage.sinks, &usage.enrollments_last_hour, &usage.journal_bytes];
+    let of_formations = usage.by_formation.iter().flat_map(|one| {
+        [(4, &one.certificates, Some(&one.app_id)), (5, &one.documents, Some(&one.app_id))]
+    });
+    let all = own.into_iter().enumerate().map(|(at, used)| (at, used, None)).chain(of_formations);
+    let mut quotas = Vec::new();
+    for (at, &QuotaUse { used, allowed }, app) in all {
+        let quota = NearQuota {
+            org: org.to_string(),
+            app: app.cloned(),
+            quota: QUOTA_NAMES[at],
+            used,
+            allowed,
+            consequence: CONSEQUENCES[at],
+            counts: COUNTED[at],
+        };
+        quotas.push((at, quota));
+    }
+    Ok(quotas)
+}
+
+/// Estimates how much of a journal the slowest included sink still needs. The rest is trimmed when the space is needed, so a busy
 /// organization's journal is always nearly full.
-fn undelivered_bytes(reader: &dyn Reader, org: &OrgId, journal_bytes: u64) -> Result<u64, Error> {
+fn undelivered_bytes(
+    reader: &dyn Reader,
+    org: &OrgId,
+    includes: fn(&Sink) -> bool,
+) -> Result<u64, Error> {
+    let journal_bytes = query::counters(reader, org)?.journal_bytes;
     let bounds = query::journal_bounds(reader, org)?;
     let mut lag = 0;
-    for sink in query::sinks(reader, org, None, usize::MAX)?.into_iter().filter(|sink| sink.enabled)
-    {
+    for sink in query::sinks(reader, org, None, usize::MAX)?.into_iter().filter(includes) {
         let cursor = query::cursor(reader, org, &sink.sink_id)?.unwrap_or_default();
         lag = lag.max(cursor_lag(reader, org, &cursor)?);
     }

@@ -4,10 +4,10 @@ use peat_gateway_api_types::{
     BackfillBody, BackfillView, DeliveryExplanation, SinkCoverage, SkipView,
 };
 use peat_gateway_cdc::coverage::{self, Gap};
-use peat_gateway_cdc::{DeliveryHistory, Erased, Reach};
+use peat_gateway_cdc::{DeliveryHistory, Erased, Reach, warning_remedies};
 use peat_gateway_state::command::{ChangeCoverage, Command, CoverageChange};
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::query::erased_document;
+use peat_gateway_state::query::{DiscardedEvent, erased_document};
 use peat_gateway_state::record::{
     Backfill, BackfillScope, DeletionReason, DifferenceKind, Document, EventKind, KnownDifferences,
     Payload, Sink, Skip, SkipReason, without_response,
@@ -17,6 +17,9 @@ use peat_gateway_state::{ReadError, Reader, query};
 use super::{Sinks, erasure, existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply, app_id, org_id};
+
+/// Maximum number of discarded dead letters to list.
+const DISCARDS_MAX: usize = 100;
 
 impl Sinks {
     /// Returns what a sink has skipped, and its unfinished backfills.
@@ -165,6 +168,10 @@ impl Sinks {
 fn view(reader: &dyn Reader, sink: &Sink) -> Result<SinkCoverage, ReadError> {
     let record = coverage::current(reader, sink)?;
     let mut view = SinkCoverage::default();
+    view.remedies =
+        warning_remedies(reader, sink, &record)?.into_iter().map(str::to_owned).collect();
+    view.discards =
+        query::discarded_events(reader, sink, DISCARDS_MAX)?.iter().map(discard_view).collect();
     view.skips = record.skips.iter().map(skip_view).collect();
     view.backfills = record.backfills.into_iter().map(backfill_view).collect();
     view.pending_repair =
@@ -180,6 +187,17 @@ fn skip_view(skip: &Skip) -> SkipView {
     view.last = skip.through;
     view.recorded_at = skip.at;
     view.accepted = skip.is_accepted;
+    view
+}
+
+fn discard_view(DiscardedEvent { app, key, sequence, at }: &DiscardedEvent) -> SkipView {
+    let mut view = SkipView::default();
+    view.reason = SkipReason::Discarded.word().to_owned();
+    view.description = format!("an operator discarded a dead letter of {key} in {app}");
+    view.first = *sequence;
+    view.last = *sequence;
+    view.recorded_at = *at;
+    view.accepted = true;
     view
 }
 

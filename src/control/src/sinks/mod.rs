@@ -14,6 +14,7 @@ mod preview;
 mod recent;
 pub(crate) mod request;
 mod responses;
+mod seek;
 mod similar_fields;
 pub mod status;
 mod test_delivery;
@@ -27,7 +28,7 @@ use peat_gateway_api_types::{SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::SecretText;
 use peat_gateway_cdc::sinks::{NodeSettings, Settings};
 use peat_gateway_keys::Keyring;
-use peat_gateway_state::command::{CreateSink, DeleteSink, SeekSink, SeekTarget};
+use peat_gateway_state::command::{CreateSink, DeleteSink};
 use peat_gateway_state::ids::{NAME_BYTES_MAX, OrgId, SinkId};
 use peat_gateway_state::record::{EventKind, Payload, Redaction, Sink, SinkFilter, SinkStart};
 use peat_gateway_state::version_gates::SAFE_DEFAULTS_FROM;
@@ -41,16 +42,8 @@ use encryption::{checked_settings, complete_with_hash_key};
 use payload::PayloadSettings;
 use request::SinkRequest;
 pub use request::sink_credentials;
+pub use seek::Seek;
 use similar_fields::Selection;
-
-/// The position from which a sink resumes after a seek.
-#[derive(Clone, Copy, Debug)]
-pub enum Seek {
-    /// A position that `apply` resolves.
-    To(SeekTarget),
-    /// The journal's first event that was observed at this Unix time in ms or later.
-    Time(u64),
-}
 
 /// The result of creating or updating a sink. A generated signing secret is shown only here.
 #[derive(Clone, Debug)]
@@ -112,21 +105,9 @@ impl Sinks {
         Ok(Reply { value: WrittenSink { sink, signing_secret, initial_documents }, index })
     }
 
-    /// Counts the live documents of which a sink's filter passes a snapshot.
     async fn count_documents(&self, sink: &Sink, index: u64) -> Result<u64, Error> {
-        let Sink { org_id: org, filter, .. } = sink.clone();
-        let count = move |reader: &dyn Reader| {
-            let mut count = 0;
-            for formation in query::formations(reader, &org, None, usize::MAX)? {
-                let app = &formation.app_id;
-                query::scan_documents(reader, (&org, app), "", None, &mut |key, head| {
-                    count +=
-                        u64::from(!head.deleted && filter.matches(app, &key, EventKind::Snapshot));
-                    filter.has_formation(app)
-                })?;
-            }
-            Ok(count)
-        };
+        let sink = sink.clone();
+        let count = move |reader: &dyn Reader| snapshot_documents(reader, &sink);
         Ok(self.store.read_since(index).await?.read_long(count).await?.value)
     }
 
@@ -236,32 +217,6 @@ impl Sinks {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Sets a sink's cursor.
-    ///
-    /// # Errors
-    /// `not_found`, `precondition_failed`, `invalid_position`, `version_not_enabled`.
-    pub async fn seek(
-        &self,
-        call: &Call,
-        of: (&str, &str),
-        expected_revision: Option<u64>,
-        seek: Seek,
-    ) -> Result<Reply<Sink>, Error> {
-        let (org, id) = of;
-        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
-        let org_id = org_id(org)?;
-        let sink_id = sink_id(id)?;
-        let to = match seek {
-            Seek::To(target) => target,
-            Seek::Time(time_ms) => {
-                let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
-                SeekTarget::Sequence(query::sequence_at(snapshot.reader(), &org_id, time_ms)?)
-            }
-        };
-        let command = SeekSink { org_id, sink_id, expected_revision, to };
-        sink(self.store.propose(call, Command::SeekSink(command)).await?)
-    }
-
     /// Deletes a sink with its credentials and cursor.
     ///
     /// # Errors
@@ -279,6 +234,20 @@ impl Sinks {
         let reply = self.store.propose(call, Command::DeleteSink(command)).await?;
         Ok(reply.map(|_| ()))
     }
+}
+
+/// Counts the live documents of which a sink's filter passes a snapshot.
+fn snapshot_documents(reader: &dyn Reader, sink: &Sink) -> Result<u64, Error> {
+    let Sink { org_id: org, filter, .. } = sink;
+    let mut count = 0;
+    for formation in query::formations(reader, org, None, usize::MAX)? {
+        let app = &formation.app_id;
+        query::scan_documents(reader, (org, app), "", None, &mut |key, head| {
+            count += u64::from(!head.deleted && filter.matches(app, &key, EventKind::Snapshot));
+            filter.has_formation(app)
+        })?;
+    }
+    Ok(count)
 }
 
 /// Validates a sink's name and trims surrounding whitespace.

@@ -3,24 +3,14 @@
 //! The other sink types need no check. NATS subjects and file paths begin with the organization, and Postgres rows are
 //! keyed by it.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::time::Duration;
-
-use futures_util::future::join_all;
-use peat_gateway_cdc::sinks::{Channel, NodeSettings, Server, Settings};
+use peat_gateway_cdc::sinks::{Channel, NodeSettings, Settings, have_common_server};
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
-use tokio::net::lookup_host;
-use tokio::time::timeout;
 
 use crate::access::{Operation, Resource};
 use crate::store::Store;
 use crate::{Call, Error, Kind};
-
-/// Timeout for resolving a server's name, after which only the name is compared.
-const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Rejects a destination that belongs to another organization or to the platform. A platform administrator may share
 /// one, and an organization keeps those that it already writes to.
@@ -60,9 +50,9 @@ pub(crate) async fn require_own(
     if foreign.is_empty() {
         return Ok(());
     }
-    let theirs: BTreeSet<&Server> = foreign.iter().flat_map(|channel| &channel.servers).collect();
-    let (ours, theirs) = tokio::join!(aliases(wanted.servers.iter().collect()), aliases(theirs));
-    if ours.is_disjoint(&theirs) {
+    let ours = wanted.servers.iter().cloned().collect();
+    let theirs = foreign.into_iter().flat_map(|channel| channel.servers).collect();
+    if !have_common_server(&ours, &theirs).await {
         return Ok(());
     }
     let detail = format!(
@@ -70,23 +60,4 @@ pub(crate) async fn require_own(
          that begins with '{org}' and a separator, or ask a platform administrator to save the destination"
     );
     Err(Error::new(Kind::Forbidden, "destination_taken", detail))
-}
-
-/// Returns the servers by name and by address, so that two spellings of one server compare equal.
-async fn aliases(servers: BTreeSet<&Server>) -> BTreeSet<Server> {
-    let lookups = servers.into_iter().map(|(host, port)| async move {
-        let host = host.trim_matches(['[', ']', '.']).to_ascii_lowercase();
-        let found = timeout(RESOLVE_TIMEOUT, lookup_host((host.clone(), *port))).await;
-        let found = found.into_iter().flatten().flatten().map(|one| one.ip().to_canonical());
-        // A server that listens on all interfaces has every loopback address.
-        let spelled = |ip: IpAddr| {
-            if ip.is_loopback() || ip.is_unspecified() {
-                "localhost".to_owned()
-            } else {
-                ip.to_string()
-            }
-        };
-        found.map(spelled).chain([host]).map(|alias| (alias, *port)).collect::<Vec<_>>()
-    });
-    join_all(lookups).await.into_iter().flatten().collect()
 }

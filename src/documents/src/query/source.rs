@@ -160,6 +160,7 @@ impl<'s> Source<'s> {
         self.turn.get_mut().yield_if_due(YieldPoint::BetweenRows);
         let mut row = ObservedVersion::default();
         row.doc_id = key.to_string();
+        row.document_sequence = version.document_sequence;
         row.last_modified = version.modified;
         row.device_time = timing::device_time(&self.policies, key, version);
         let content = version.json.as_deref().and_then(|json| serde_json::from_str(json).ok());

@@ -53,7 +53,11 @@ async fn only_a_person_who_still_has_access_gets_a_token(fixture: &Fixture) {
     assert_response(&call(&api, &ann, "DELETE /session", Value::Null).await, 204, "");
     assert_response(&whoami(&api, &token).await, 200, "org-admin");
     let session = field(&whoami(&api, &fixture.corp_session("ann").await).await, "session_id");
-    assert_eq!(fixture.cli(&format!("session end {session}")).code, 0);
+    let preview = fixture.cli(&format!("session end {session} --dry-run")).json();
+    assert_eq!(preview["effects"][1]["code"], "api_tokens_suspended", "{preview}");
+    assert_eq!(preview["effects"][1]["count"], 1);
+    assert_response(&whoami(&api, &token).await, 200, "org-admin");
+    assert!(fixture.cli(&format!("session end {session}")).failed(0).contains("API tokens"));
     assert_response(&whoami(&api, &token).await, 401, "suspended");
     fixture.corp_session("ann").await;
     assert_response(&whoami(&api, &token).await, 200, "org-admin");

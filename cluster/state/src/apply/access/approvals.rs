@@ -10,6 +10,7 @@ use crate::outcome::Outcome;
 use crate::record::{APPROVALS_MAX, Approval, GuardedAction, Identity, Provider, REASON_BYTES_MAX};
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::SAFE_DEFAULTS_FROM;
 use crate::{keys, query};
 
 /// Consumes the actor's approval for a command that requires two people, or rejects the command if there
@@ -110,7 +111,8 @@ pub(super) fn request(
         work.parent_formation(org, app)?;
     }
     for other in query::owned_by::<Approval>(&work.rows, id.org.as_ref())? {
-        if other.expires_at() <= work.entry.now {
+        let is_superseded = other.denied_by.is_some() && other.requested_by == actor.principal;
+        if other.expires_at() <= work.entry.now || is_superseded {
             rows::delete::<Approval>(work, &other.id)?;
         }
     }
@@ -120,13 +122,22 @@ pub(super) fn request(
     let requester = parties::caller(work, id.org.as_ref())?;
     store(
         work,
-        Approval { id, act, reason, requested_by, requested_at, approved_by: None, requester },
+        Approval {
+            id,
+            act,
+            reason,
+            requested_by,
+            requested_at,
+            approved_by: None,
+            requester,
+            denied_by: None,
+        },
     )
 }
 
 pub(super) fn approve(work: &mut ApplyContext<'_>, actor: &Actor, id: &ScopedId) -> Decided {
     let open = query::scoped::<Approval>(&work.rows, id)?
-        .filter(|approval| work.entry.now < approval.expires_at());
+        .filter(|approval| approval.is_open_at(work.entry.now));
     let mut approval = found(open, || Message::OpenApprovalNotFound { id: id.id.clone() })?;
     if without_provider(&approval.requested_by) == without_provider(&actor.principal) {
         return reject(Message::SelfApproval);
@@ -141,6 +152,18 @@ pub(super) fn approve(work: &mut ApplyContext<'_>, actor: &Actor, id: &ScopedId)
     }
     approval.approved_by.get_or_insert_with(|| actor.principal.clone());
     store(work, approval)
+}
+
+/// Withdraws the actor's own request, or denies another person's.
+pub(super) fn delete(work: &mut ApplyContext<'_>, actor: &Actor, id: &ScopedId) -> Decided {
+    let mut approval: Approval = rows::existing(work, id)?;
+    if approval.requested_by == actor.principal || !work.has_version(SAFE_DEFAULTS_FROM)? {
+        return rows::delete::<Approval>(work, id);
+    }
+    approval.approved_by = None;
+    approval.denied_by = Some(actor.principal.clone());
+    rows::put(work, id, &approval)?;
+    Ok(Outcome::Done)
 }
 
 /// Strips the provider from a principal, so that one person with a password and a smart card counts once.

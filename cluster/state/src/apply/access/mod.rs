@@ -28,7 +28,7 @@ pub(super) use sessions::delete_sessions;
 
 use super::work::{ApplyContext, Decided};
 use crate::command::{Actor, ChangeAccess};
-use crate::record::{Approval, Session};
+use crate::record::Session;
 
 pub(super) fn decide(work: &mut ApplyContext<'_>, actor: &Actor, change: ChangeAccess) -> Decided {
     use ChangeAccess::*;
@@ -59,7 +59,7 @@ pub(super) fn decide(work: &mut ApplyContext<'_>, actor: &Actor, change: ChangeA
         SetTwoPersonRule { org_id, enabled } => approvals::set_rule(work, &org_id, enabled),
         RequestApproval { id, act, reason } => approvals::request(work, actor, id, act, reason),
         Approve(id) => approvals::approve(work, actor, &id),
-        DeleteApproval(id) => rows::delete::<Approval>(work, &id),
+        DeleteApproval(id) => approvals::delete(work, actor, &id),
     }?;
     parties::record_sponsors(work, &outcome)?;
     Ok(outcome)

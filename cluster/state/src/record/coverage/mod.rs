@@ -60,6 +60,10 @@ pub struct Coverage {
     /// What verifications have found and not repaired. Since version 11.
     #[n(10)]
     pub differences: Option<KnownDifferences>,
+    /// The newest discarded event that a backfill has made up for. Which events up to it were sent is unknown. Since
+    /// version 12.
+    #[n(11)]
+    pub discarded_through: Option<u64>,
 }
 
 /// A range of the journal that a sink's destination lacks.

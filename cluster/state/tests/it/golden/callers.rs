@@ -67,6 +67,7 @@ fn identities(samples: &mut Samples, token: &ApiToken, approval: &Approval) {
     };
     samples.add("full", &party);
     samples.add("requester", &Approval { requester: Some(party), ..approval.clone() });
+    samples.add("denied", &Approval { denied_by: Some("two".into()), ..approval.clone() });
     samples.add("creator", &ApiToken { creator: Some(identity()), ..token.clone() });
     let guard = Guard { org_id: Some(org("acme")), action: GuardedAction::LiftRule };
     samples.add("full", &guard);
@@ -119,6 +120,7 @@ fn records(samples: &mut Samples) {
         requested_at: 5,
         approved_by: Some("two".into()),
         requester: None,
+        denied_by: None,
     };
     let session = Session {
         id: id("S"),

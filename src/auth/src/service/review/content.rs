@@ -1,5 +1,6 @@
 //! Reviews changes that delete documents or audit entries, take them elsewhere, or bring erased ones back.
 
+use peat_gateway_config::duration::spell_out;
 use peat_gateway_state::command::{ChangeDocument, SetAuditRetention, SetForwarding, SetPolicies};
 use peat_gateway_state::description::quoted;
 use peat_gateway_state::ids::{DocumentKey, Hash32, OrgId};
@@ -92,7 +93,7 @@ pub(super) fn audit_retention(
 ) -> Result<Option<String>, Error> {
     let stored = query::audit_retention(state, set.org_id.as_ref())?;
     let shorter = set.max_age_ms.filter(|age_ms| stored.is_none_or(|stored| *age_ms < stored));
-    Ok(shorter.map(|age_ms| format!("remove audit entries after {age_ms} ms")))
+    Ok(shorter.map(|age_ms| format!("remove audit entries after {}", spell_out(age_ms))))
 }
 
 /// Stopping or redirecting the forwarding hides later actions from those who watch them. So does any credential that

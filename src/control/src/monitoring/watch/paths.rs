@@ -148,7 +148,10 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
         Space::Account => (Owner::Organization, &[("/access/tokens*", ReadAccess)]),
         Space::Directory => (Owner::Organization, &[("/access/scim*", ReadProvider)]),
         Space::TwoPersonRule => (Owner::Organization, &[("~/two-person-rule", ReadOrganization)]),
-        Space::Approval => (Owner::Organization, &[("~/approvals*", ReadOrganization)]),
+        Space::Approval => (
+            Owner::Organization,
+            &[("~/approvals*", ReadOrganization), ("/approvals", ReadOrganization)],
+        ),
         Space::NodeKeys | Space::Genesis => (Owner::Cluster, &[KEYS]),
         _ => return None,
     })

@@ -201,7 +201,8 @@ impl World {
             Policies::Exclusive => rules.push(json!({"collection": "*", "ignore": true})),
         }
         let body: PoliciesBody = serde_json::from_value(json!({"policies": rules})).unwrap();
-        if self.site.service.documents.set_policies(&call(), FORMATION, None, &body).await.is_ok() {
+        let (org, app) = FORMATION;
+        if self.site.service.documents.set_policies(&call(), org, app, None, &body).await.is_ok() {
             self.model.set_policies(policies);
             self.site.running_since = unix_ms();
         }
