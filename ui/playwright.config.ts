@@ -11,7 +11,7 @@ const env = {
 
 // Only `./task test --long` runs these. The others visit every page, and do each main job once.
 const LONG = [
-  /(access|acts|cluster|failures|move|operations|outages|sinks)\.spec/,
+  /(access|acts|cluster|failures|move|operations|outages|roles|sinks)\.spec/,
   /sessions\.spec.*(idle timeout|by itself)/,
   /jobs\.spec.*(at 390 px|by keyboard|blocks an upgrade)/,
 ];

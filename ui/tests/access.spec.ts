@@ -254,8 +254,16 @@ test('the two-person rule blocks an action until a second person approves it', a
 
   const ann = new User(await browser.newPage());
   await ann.enterAs('ann', site, `/orgs/${org}/approvals`);
-  await expect(ann.button('Deny')).toBeVisible();
   await inspect(ann, 'approval');
+  await ann.click('Deny');
+  await expect(user.row('contract ended')).toContainText(/denied by .*ann@example.com/);
+  await deleteIt();
+  await user.fill('Reason', 'contract really ended');
+  await user.submit();
+  await ann.click(ann.link(/^Inbox/));
+  await expect(ann.row('contract really ended')).toContainText(org);
+  await ann.click(ann.link(/^Overview/));
+  await ann.sees(`needs an approval in ${org}`);
   await ann.act('Approve…');
   await ann.page.close();
   await user.sees(/approved by .*ann@example.com/);

@@ -39,7 +39,8 @@ test('an organization and its formation are created, edited and deleted', async 
   await user.sees('Revoked at');
   await user.jump('/orgs/brief');
   await user.click('Delete…');
-  await user.sees('This permanently deletes 1 formation');
+  await user.sees('Formations, with their roots of trust: 1');
+  await user.sees('The audit log, on the gateway');
   await user.click('Delete');
   await user.sees('Type brief exactly');
   await user.fill(/to confirm/, 'brief');

@@ -124,7 +124,7 @@ test('tell me when something breaks', async ({ user, spare, page }) => {
   await eventually(async () => expect((await spare.api('GET', `${FIELD}/presence`)).connected).toBe(1));
   await truck.stop();
   await expect.poll(() => messages.join()).toContain('"formation_lost"');
-  await expect(user.row('ops')).toContainText('working');
+  await expect(user.row('ops')).toContainText('last notification delivered');
 
   // An edit keeps the URL.
   await user.act('Edit…', { Format: 'Slack or Mattermost', Heartbeat: '1 s' });
@@ -269,11 +269,6 @@ test('where was this unit earlier', async ({ user, spare, page }) => {
   });
   await user.click('Edit…');
   await user.fill('Keep versions for', '1 h');
-  await user.click('Save');
-  await user.sees(
-    'This permanently deletes the kept versions of units that were superseded more than 1 hour ago.',
-  );
-  await inspect(user, 'policy-versions');
   await user.submit();
   await expect(user.row('units')).toContainText(/1 hour\s+lon, lat/);
   await user.click(user.link('Map'));

@@ -7,7 +7,7 @@ import { expect, test } from './support/test';
 const HAWK = { callsign: 'Hawk', lat: 48.1, lon: 11.6 };
 /** A line or a table's cell that describes the present. */
 const CLAIM =
-  /^(now|live|leader|connected( since| directly)?|running|working|complete|catching up.*)$|\d connected/i;
+  /^(now|live|leader|connected( since| directly)?|running|last notification delivered|complete|catching up.*)$|\d connected/i;
 
 test('with a node down and without a quorum, every page says what it does not know', async ({
   user,

@@ -203,7 +203,10 @@ test("a sink shows its destination's response, and supports pause, discard, seek
   await user.act('Discard…', { Reason: 'test', 'Type brief to confirm': 'brief' });
   await user.sees(/Discarded \d+ dead letter/);
   await user.click(user.link('Settings'));
-  await user.act('Seek…');
+  await user.click('Seek…');
+  await user.click('Seek');
+  await user.sees(/Earlier events that are delivered.*: \d/);
+  await user.submit();
   await user.sees('Delivery will resume from event 1.');
   await user.act('Delete…', { 'Type brief to confirm': 'brief' });
   await user.sees('Deleted brief');

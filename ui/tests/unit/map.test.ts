@@ -27,7 +27,7 @@ test('10,000 points are each in exactly one cluster, and no clusters overlap', (
   expect(clustersOf(Array(10_000).fill(points[0]), ZOOM_MAX)).toHaveLength(1);
 });
 
-test('a unit is silent if its key or label names a silent device, and not if its sender is one', () => {
+test('a unit has the state of the device that the gateway assigns its document to, whatever its name', () => {
   const position = { latitude: 48, longitude: 11 };
   const versions = [
     { doc_id: 'units:scout', content: {}, position },
@@ -35,11 +35,9 @@ test('a unit is silent if its key or label names a silent device, and not if its
     { doc_id: 'units:scout-2', content: {}, position, received_from: 'scout' },
     { doc_id: 'notes:scout', content: {} },
   ].map((version) => ({ ...version, last_modified: 1 }));
-  expect(unitsOf(versions, undefined, new Set(['scout'])).map(({ isSilent }) => isSilent)).toEqual([
-    true,
-    true,
-    false,
-  ]);
+  const unit = { doc_id: 'units:7', last_modified: 1, values: {}, documents: ['units:7'] };
+  const states = unitsOf(versions, undefined, [{ state: 'silent', unit }]).map(({ state }) => state);
+  expect(states).toEqual([undefined, 'silent', undefined]);
 });
 
 test('a label is omitted if it would cover a marker or an earlier label', () => {

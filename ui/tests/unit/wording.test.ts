@@ -4,6 +4,7 @@ import type { Schemas } from '#lib/api/routes.ts';
 import { actionPhrase } from '#lib/audit/log.ts';
 import { targetName } from '#lib/audit/target.ts';
 import { queryWarnings } from '#lib/documents/warnings.ts';
+import { inFormWords } from '#lib/forms/wording.ts';
 
 const EMPTY_PAGE: Schemas['QueryResult'] = { documents: [], unknown: 0, complete: true };
 
@@ -40,4 +41,24 @@ test('an action is phrased with an article, or with the given determiner', () =>
   expect(actionPhrase('create_api_token')).toBe('created an API token');
   expect(actionPhrase('transfer_leadership')).toBe('transferred leadership');
   expect(actionPhrase('seek_sink', 'this')).toBe('moved this sink');
+});
+
+test("an error uses the form's labels and units", () => {
+  const fields = [
+    { name: 'session_idle_ms', label: 'Idle timeout' },
+    { name: 'expire_after_ms', label: 'Expire after' },
+    { name: 'url', label: 'Webhook URL' },
+  ];
+  const reworded = (detail: string) => inFormWords(new Problem(400, 'invalid', detail), fields).message;
+  expect(reworded('session_idle_ms must be from 300000 to 43200000; its name ends with its unit')).toBe(
+    'Idle timeout must be from 5 minutes to 12 hours',
+  );
+  expect(reworded('/policies/3/expire_after_ms must be at least 1000 ms')).toBe(
+    'Expire after must be at least 1 second',
+  );
+  expect(
+    reworded('a lifetime of 30 ms is out of range: the field is in milliseconds (30 days is 2592000000)'),
+  ).toBe('a lifetime of 30 milliseconds is out of range');
+  const unrelated = 'the url https://example.org/a/url and max_uses are invalid';
+  expect(reworded(unrelated)).toBe(unrelated);
 });

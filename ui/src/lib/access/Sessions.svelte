@@ -34,7 +34,7 @@
       {#if row.session_id === session.current?.session_id}
         <span class="quiet">this browser</span>
       {:else}
-        <ActButton act={endSession(row.session_id)} inRow />
+        <ActButton act={endSession(row, query.mine ? undefined : { org_id: query.org_id })} inRow />
       {/if}
     </td>
   {/snippet}

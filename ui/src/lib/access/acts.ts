@@ -4,6 +4,7 @@ import type { RowOf } from '#lib/api/routes.ts';
 import { obtainSecret } from '#lib/api/secrets.ts';
 import type { Scope } from '#lib/api/session.svelte.ts';
 import type { Act } from '#lib/forms/acts.svelte.ts';
+import { DRY_RUN, effectsOf } from '#lib/forms/effects.ts';
 import { Entered, type FieldSpec, REASON, type Values, reasonOption, toValues } from '#lib/forms/fields.ts';
 import { commandLine, periodOption } from '#lib/text/shell.ts';
 
@@ -217,11 +218,21 @@ export function rotateApiToken(token: ApiToken): Act {
   };
 }
 
-export function endSession(session_id: string): Act {
+/** Anyone may revoke their own sessions. Those of others need the permission in their `scope`. */
+export function endSession({ session_id, name }: RowOf<'/access/sessions'>, scope?: Scope): Act {
+  const route = '/access/sessions/{session_id}';
   return {
-    label: 'Revoke session',
+    label: 'Revoke session…',
+    permission: scope && permission,
+    scope,
+    dialog: {
+      title: `Revoke a session of ${name}`,
+      submit: 'Revoke',
+      preview: () => effectsOf(send('delete', route, { session_id }, DRY_RUN)),
+      command: () => commandLine('session end', [session_id]),
+    },
     async run() {
-      await send('delete', '/access/sessions/{session_id}', { session_id });
+      await send('delete', route, { session_id });
       return { message: 'Session revoked.' };
     },
   };

@@ -1,5 +1,6 @@
 import { param } from '#lib/address.ts';
 import { read } from '#lib/api/cache.ts';
+import type { AnswerOf } from '#lib/api/routes.ts';
 import { type Scope, session } from '#lib/api/session.svelte.ts';
 import type { FieldSpec } from '#lib/forms/fields.ts';
 
@@ -18,10 +19,17 @@ export const SCOPE_FIELDS: FieldSpec[] = [
   { name: 'app_id', label: 'Formation', placeholder: 'all', half: true },
 ];
 
+/** Returns the providers with which people sign in to an organization. Without one, it is the only one, if there is. */
+export function readSignInProviders(org_id?: string): AnswerOf<'/session/methods'>['providers'] | undefined {
+  const organizations = org_id ? [] : read('/orgs', {}).data;
+  if (!organizations) return undefined;
+  const only = organizations.length === 1 ? organizations[0].org_id : undefined;
+  return read('/session/methods', {}, { org_id: org_id || only }).data?.providers;
+}
+
 /** Returns a field for choosing a sign-in provider, from those of the platform and the organization. */
 export function providerField(org_id?: string): FieldSpec {
-  const providers =
-    read('/session/methods', {}, { org_id }).data?.providers ?? read('/session/methods', {}).data?.providers;
+  const providers = readSignInProviders(org_id) ?? read('/session/methods', {}).data?.providers;
   return {
     name: 'provider',
     label: 'Identity provider',

@@ -76,12 +76,12 @@ export class Resource<T> {
     resources.delete(this.url);
   }
 
-  /** Schedules a refresh. */
+  /** Schedules a refresh. A pause doesn't stop the retry of a failed one, which may have to replace erased content. */
   invalidate() {
     this.#timer ??= setTimeout(
       () => {
         this.#timer = undefined;
-        if (this.shown && !connection.paused) void this.refresh();
+        if (this.shown && (!connection.paused || this.#problem)) void this.refresh();
       },
       this.#askedAt + REFRESH_GAP_MS * this.#pages - Date.now(),
     );

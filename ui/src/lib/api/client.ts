@@ -89,7 +89,7 @@ async function checkQuorum() {
     .then((response) => response.json())
     .catch(() => ({}));
   // A node reports this only after several election timeouts. With an older build, the read times out instead.
-  if (health.leaderless) connection.staleSince ??= connection.now - FAILOVER_MS;
+  if (health.leaderless) connection.staleSince ??= connection.clock - FAILOVER_MS;
   quorumCheck = undefined;
 }
 
@@ -105,7 +105,7 @@ async function unlessQuorumIsLost<T>(read: Promise<T>): Promise<T | undefined> {
 
 /** Reads a URL. If no quorum confirms the read, falls back to a stale read and records when that began. */
 export async function getReply<T>(url: string, { isActivity = false } = {}): Promise<Reply<T>> {
-  const began = connection.now;
+  const began = connection.clock;
   let unconfirmed = false;
   for (let tries = 1; ; tries++) {
     const target = new URL(url, location.origin);
@@ -115,7 +115,7 @@ export async function getReply<T>(url: string, { isActivity = false } = {}): Pro
     const result: Awaited<typeof read> | undefined = await (stale ? read : unlessQuorumIsLost(read));
     if (!result) continue;
     if ('value' in result) {
-      if (unconfirmed) connection.staleSince ??= connection.now;
+      if (unconfirmed) connection.staleSince ??= connection.clock;
       return result;
     }
     const problem: Problem = result.problem;
@@ -158,6 +158,8 @@ interface WriteOptions<Content, Parameters> {
   /** Recorded in the audit log. */
   reason?: string;
   bearer?: string;
+  /** False for a request that must not be repeated, or that nobody should wait for. */
+  isRetried?: boolean;
 }
 
 /** Sends a write that takes effect at most once. Throws after a minute without a definite response. */
@@ -165,7 +167,7 @@ export async function send<M extends Method, R extends Route<M>>(
   method: M,
   route: R,
   path: PathOf<R>,
-  { body, query, revision, reason, bearer }: WriteOptions<BodyOf<R, M>, QueryOf<R, M>> = {},
+  { body, query, revision, reason, bearer, isRetried = true }: WriteOptions<BodyOf<R, M>, QueryOf<R, M>> = {},
 ): Promise<AnswerOf<R, M>> {
   const url = urlOf(route, path, query);
   // `randomUUID` is unavailable over plain HTTP.
@@ -192,7 +194,7 @@ export async function send<M extends Method, R extends Route<M>>(
     if (!problem.transient) throw problem;
     mayHaveHappened ||= problem.status !== 503 || problem.code === 'unreachable';
     const pauseMs = Math.max(waitMs, retryDelayMs(tries));
-    if (Date.now() + pauseMs > deadline) {
+    if (!isRetried || Date.now() + pauseMs > deadline) {
       throw mayHaveHappened
         ? new Problem(
             504,

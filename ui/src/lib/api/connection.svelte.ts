@@ -10,6 +10,8 @@ class Connection {
   /** The gateway's clock minus the browser's. */
   skewMs = 0;
   /** The gateway's time, advanced each second. */
+  clock = $state(Date.now());
+  /** The time that the page shows, which stops during a pause. */
   now = $state(Date.now());
   /** When the gateway became unreachable. */
   lostSince = $state<number>();
@@ -53,7 +55,7 @@ class Connection {
 
   /** Returns whether a problem has lasted longer than a failover takes. */
   lasts(since: number | undefined): since is number {
-    return since !== undefined && this.now - since >= FAILOVER_MS;
+    return since !== undefined && this.clock - since >= FAILOVER_MS;
   }
 }
 

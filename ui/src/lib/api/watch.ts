@@ -68,7 +68,7 @@ function receive({ event, id, data }: StreamMessage) {
     flowIndex = index;
     flow.record(body);
   } else if (event === 'cluster') {
-    if (body.cluster_id && !hasMajority(body)) connection.staleSince ??= connection.now;
+    if (body.cluster_id && !hasMajority(body)) connection.staleSince ??= connection.clock;
     if (!connection.paused) read('/cluster', {}).accept({ value: body, index: connection.index });
   }
 }
@@ -120,7 +120,8 @@ export function startWatching(): () => void {
   const timers = [
     setInterval(compareUi, UI_CHECK_INTERVAL_MS),
     setInterval(() => {
-      if (!connection.paused) connection.now = Date.now() + connection.skewMs;
+      connection.clock = Date.now() + connection.skewMs;
+      if (!connection.paused) connection.now = connection.clock;
       if (connection.staleSince) void probeMajority();
     }, 1000),
     setInterval(() => {

@@ -1,10 +1,11 @@
 <script lang="ts">
   import { read } from '#lib/api/cache.ts';
   import { flow } from '#lib/api/flow.svelte.ts';
+  import { session } from '#lib/api/session.svelte.ts';
   import Verdict from '#lib/audit/Verdict.svelte';
   import type { AuditEntry } from '#lib/audit/chain.ts';
   import { type AuditQuery, actionPhrase, readAudit } from '#lib/audit/log.ts';
-  import { targetName } from '#lib/audit/target.ts';
+  import { targetName, targetNode } from '#lib/audit/target.ts';
   import Id from '#lib/components/Id.svelte';
   import Name from '#lib/components/Name.svelte';
   import State from '#lib/components/State.svelte';
@@ -35,6 +36,12 @@
     return details?.find(({ name }) => name === 'operation')?.value ?? action;
   }
 
+  function nodeNameOf({ target }: AuditEntry): string | undefined {
+    const id = targetNode(target);
+    if (!id || !session.may('cluster:read')) return undefined;
+    return read('/cluster', {}).data?.nodes.find(({ node_id }) => node_id === id)?.name;
+  }
+
   function sinkNameOf(id: string): string {
     const sink = flow.sinks.find(({ sink_id }) => sink_id === id);
     return sink ? sinkName(sink) : id;
@@ -56,7 +63,11 @@
       <strong><Name text={entry.actor.principal} /></strong>
       {actionPhrase(effectiveAction(entry))}{entry.count > 1 ? ` ${amount(entry.count)} times` : ''}
     </td>
-    <td><Name text={entry.action === 'refused' ? entry.target : targetName(entry.target, sinkNameOf)} /></td>
+    <td>
+      <Name
+        text={entry.action === 'refused' ? entry.target : targetName(entry.target, sinkNameOf)}
+      />{#if nodeNameOf(entry)}<p class="quiet">{nodeNameOf(entry)}</p>{/if}
+    </td>
     <td><Time at={entry.timestamp_ms} only="clock" /></td>
     <td>
       {#if SUCCESSES.includes(entry.result)}

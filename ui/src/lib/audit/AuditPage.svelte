@@ -25,8 +25,8 @@
   const chain = $derived(readChain(org_id).data);
   const forwarding = $derived(readForwarding(org_id).data?.forwarding);
   const actions = $derived(
-    chain?.actions
-      .map(({ action }): Choice => [action, actionPhrase(action)])
+    chain?.operations
+      ?.map((action): Choice => [action, actionPhrase(action)])
       .sort((one, other) => one[1].localeCompare(other[1])) ?? [],
   );
   let open = $state(['from', 'until', 'request_id', 'target'].some(param));

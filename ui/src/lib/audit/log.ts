@@ -27,6 +27,8 @@ const PHRASES: Record<string, string> = {
   sign_in: 'signed in',
   sign_out: 'signed out',
   change_scim: 'changed the SCIM token',
+  imported_enrollment: 'imported an enrollment',
+  force_release: 'forced the release',
   provision: 'provisioned',
   deprovision: 'deprovisioned',
   replay_commands: 'replayed commands',

@@ -17,3 +17,8 @@ export function targetName(stored: string, sinkNameOf: (sink_id: string) => stri
     .replace(OPAQUE_PATH, '')
     .replace(LONG_ID, shortId);
 }
+
+/** Returns the ID of the node that a target is, unless the target names it too. */
+export function targetNode(stored: string): string | undefined {
+  return stored.match(/^node\/(\w+)(?:$| replaces )/)?.[1];
+}

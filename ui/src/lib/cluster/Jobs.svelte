@@ -6,6 +6,7 @@
   import Notice from '#lib/components/Notice.svelte';
   import ActButton from '#lib/forms/ActButton.svelte';
   import type { Act } from '#lib/forms/acts.svelte.ts';
+  import { unquoteResponse } from '#lib/sinks/responses.ts';
   import { amount, counted } from '#lib/text/units.ts';
 
   const SHOWN_AFTER_MS = 10 * 60_000;
@@ -18,6 +19,9 @@
   );
   const cancel = (job_id: string): Act => ({
     label: 'Cancel',
+    // Anyone who sees the verification of an audit log may cancel it.
+    permission: sink_id && 'sink:update',
+    scope: { org_id },
     async run() {
       await send('post', '/jobs/{job_id}/cancel', { job_id });
     },
@@ -30,7 +34,7 @@
     {amount(job.done)} of {kind === 'redrive'
       ? counted(job.total, 'rejected event')
       : amount(job.total)}{job.failed ? `, ${amount(job.failed)} failed` : ''}{job.message
-      ? `: ${job.message}`
+      ? `: ${unquoteResponse(job.message)}`
       : '.'}
     {#snippet actions()}
       {#if job.state === 'running'}

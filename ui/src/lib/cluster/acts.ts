@@ -112,7 +112,6 @@ export function promoteMember(cluster: ClusterStatus, node: Member): Act {
 
 export function transferLeadership(cluster: ClusterStatus, node: Member): Act {
   const leads = node.node_id === cluster.leader;
-  // Naming the successor keeps a retried request from transferring leadership back.
   const successor = leads
     ? cluster.nodes
         .filter((other) => other !== node && other.voter && memberState(cluster, other).tone === 'well')
@@ -122,9 +121,13 @@ export function transferLeadership(cluster: ClusterStatus, node: Member): Act {
   return {
     label: leads ? 'Transfer leadership' : 'Make leader',
     permission: CHANGE_MEMBERS,
+    obstacle: successor?.reachable
+      ? undefined
+      : `${leads ? 'No other voter is healthy' : `${node.name} doesn't respond`}, so leadership can't be transferred.`,
     async run() {
-      await send('post', '/cluster/transfer', {}, { body: { to: successor?.node_id } });
-      return { message: `${successor?.name ?? 'Another node'} is now the leader.` };
+      // Each attempt costs an election, and reconnects every device.
+      await send('post', '/cluster/transfer', {}, { body: { to: successor?.node_id }, isRetried: false });
+      return { message: `${successor?.name} is now the leader.` };
     },
   };
 }

@@ -16,7 +16,10 @@
     note?: string;
     format?: (value: number) => string;
   } = $props();
-  const share = $derived(allowed && used ? Math.min(1, used / allowed) : 0);
+  const share = $derived(allowed !== undefined && used ? Math.min(1, used / allowed) : 0);
+  const fullness = $derived(
+    (used ?? 0) > (allowed ?? 0) ? 'over the quota' : share < 1 ? 'nearly full' : 'full',
+  );
 </script>
 
 <div class="panel">
@@ -26,7 +29,7 @@
     <small>{allowed === undefined ? note : `of ${format(allowed)}`}</small>
   </p>
   {#if allowed !== undefined}<div class="bar"><div style:width="{share * 100}%"></div></div>{/if}
-  {#if share >= 0.9}<small><State tone="warn" text={share < 1 ? 'nearly full' : 'full'} /></small>{/if}
+  {#if share >= 0.9}<small><State tone="warn" text={fullness} /></small>{/if}
 </div>
 
 <style>

@@ -16,6 +16,7 @@
   import Labels from '#lib/devices/Labels.svelte';
   import LastContact from '#lib/devices/LastContact.svelte';
   import { SELECTOR_EXAMPLE } from '#lib/devices/labels.ts';
+  import { hasConnection } from '#lib/devices/paths.ts';
   import {
     type Device,
     STATES,
@@ -40,7 +41,7 @@
 
   interface Props {
     formation: InFormation;
-    /** Leaves out the search, what is expected of each device, and its unit, whose lookup is an audited scan. */
+    /** Leaves out the search, what is expected of each device, and all of its unit but the callsign. */
     brief?: boolean;
   }
   let { formation, brief = false }: Props = $props();
@@ -50,12 +51,10 @@
   });
   const readDevices = (units?: true) =>
     read('/orgs/{org_id}/formations/{app_id}/devices', formation, { ...query, units });
-  const { source, unitProblem } = $derived(
-    brief ? { source: readDevices(), unitProblem: undefined } : readWithUnits(formation, readDevices),
-  );
+  const { source, unitProblem } = $derived(readWithUnits(formation, readDevices));
   // The columns stay while a search loads or finds only devices without a unit.
   let hadUnits = false;
-  const hasUnits = $derived((hadUnits ||= !!source.data?.some(({ unit }) => unit)));
+  const hasUnits = $derived(!brief && (hadUnits ||= !!source.data?.some(({ unit }) => unit)));
   let hadLabels = false;
   const hasLabels = $derived(!brief && (hadLabels ||= !!source.data?.some(({ labels }) => labels)));
   const exportPath = $derived(
@@ -114,7 +113,7 @@
   {#snippet cells(device)}
     {const unit = $derived(device.unit)}
     {const relay = $derived(relayOf(device))}
-    {const isConnected = $derived(device.state === 'connected')}
+    {const isConnected = $derived(hasConnection(device))}
     <td class="name">
       <a href={devicePage(formation, deviceId(device))}><Name text={deviceName(device)} /></a>
       {#if unit?.callsign && unit.callsign !== device.node_id}<p><Name text={unit.callsign} /></p>{/if}

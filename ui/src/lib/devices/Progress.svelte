@@ -19,7 +19,7 @@
   import ActButton from '#lib/forms/ActButton.svelte';
   import { type Act, inPlace } from '#lib/forms/acts.svelte.ts';
   import { createFirstSink } from '#lib/sinks/acts.ts';
-  import { type Sink, isTroubled, passesFilter, sinkName, sinkState } from '#lib/sinks/states.ts';
+  import { type Sink, isTroubled, sinkName, sinkState } from '#lib/sinks/states.ts';
   import { asSentence } from '#lib/text/names.ts';
 
   type JournalEvent = Schemas['EventView'];
@@ -60,6 +60,8 @@
   let first = $state.raw<JournalEvent>();
   let deliveredTo = $state.raw<Sink>();
   let checking = false;
+  /** The pairs of a sink and a document that its filter excludes. */
+  const excluded: string[] = [];
 
   $effect(() => {
     if (peer?.connected) return;
@@ -77,25 +79,27 @@
     if (!deliveredTo) void findDelivery(own);
   });
 
-  /** A cursor also passes events that were filtered, dead-lettered, or written before the sink existed. */
-  async function findDelivery(events: JournalEvent[]) {
+  /** Asks about each sink whose cursor has passed an event, because it may have skipped that. */
+  async function findDelivery(events: JournalEvent[]): Promise<void> {
     const candidates = (sinks ?? []).flatMap((sink) => {
-      const { acknowledged = 0, delivered } = flow.latest[org_id]?.sinks[sink.sink_id] ?? {};
-      const event = events.find(
-        (one) =>
-          one.sequence <= acknowledged && one.timestamp_ms >= sink.created_at && passesFilter(sink, one),
+      const acknowledged = flow.latest[org_id]?.sinks[sink.sink_id]?.acknowledged ?? 0;
+      const passed = events.filter(({ sequence }) => sequence <= acknowledged);
+      const unasked = passed.filter(
+        ({ document_id }) => !excluded.includes(`${sink.sink_id} ${document_id}`),
       );
-      return event && delivered !== 0 ? { sink, document_id: event.document_id } : [];
+      return unasked.slice(-1).map(({ document_id }) => ({ sink, document_id }));
     });
     if (checking) return;
     checking = true;
     for (const { sink, document_id } of candidates) {
-      const query = { app_id, document_id, limit: 1 };
       // After a failure, the next update of the flow tries again.
-      const letters = await readOnce('/orgs/{org_id}/sinks/{sink_id}/dead-letters', sink, query).catch(
-        () => {},
-      );
-      if (letters?.length === 0) deliveredTo ??= sink;
+      const [delivery] = await readOnce(
+        '/orgs/{org_id}/sinks/{sink_id}/deliveries/{document_id}',
+        { ...sink, document_id },
+        { app_id },
+      ).catch(() => []);
+      if (delivery?.state === 'delivered') deliveredTo ??= sink;
+      if (delivery?.state === 'excluded') excluded.push(`${sink.sink_id} ${document_id}`);
     }
     checking = false;
   }

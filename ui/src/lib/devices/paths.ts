@@ -18,8 +18,9 @@ export interface Paths {
 }
 
 /** A silent device has a connection if only its heartbeat is overdue. */
-export function hasConnection({ state, keys }: Device): boolean {
-  return state === 'connected' || (state === 'silent' && !!keys?.some((key) => key.connected));
+export function hasConnection({ state, reason, keys }: Device): boolean {
+  if (state === 'connected') return reason !== 'awaiting_reconnect';
+  return state === 'silent' && !!keys?.some((key) => key.connected);
 }
 
 function isMissed(device: Device): boolean {

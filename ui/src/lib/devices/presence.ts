@@ -56,6 +56,7 @@ export function presenceState(device: Pick<Device, 'state' | 'reason' | 'muted_u
   text: string;
 } {
   if (device.reason === 'relayed') return orUnknown({ tone: 'well', text: 'relayed' });
+  if (device.reason === 'awaiting_reconnect') return { tone: 'off', text: 'awaiting reconnect' };
   if (device.state === 'silent')
     return isMuted(device) ? { tone: 'off', text: 'silent, muted' } : { tone: 'warn', text: 'silent' };
   return orUnknown({ tone: device.state === 'connected' ? 'well' : 'off', text: inWords(device.state) });
@@ -63,7 +64,7 @@ export function presenceState(device: Pick<Device, 'state' | 'reason' | 'muted_u
 
 /** Returns the reason for a state, unless its label already has it. */
 export function presenceReason({ reason }: Pick<Device, 'reason'>): string {
-  return reason && reason !== 'relayed' ? inWords(reason) : '';
+  return reason && !['relayed', 'awaiting_reconnect'].includes(reason) ? inWords(reason) : '';
 }
 
 /** Counts the devices, such as `12 devices, 9 connected, 1 silent`. The rest are relayed or disconnected. */

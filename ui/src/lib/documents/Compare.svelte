@@ -1,4 +1,4 @@
-<!-- @component Compares the versions after two changes, and each conflicting version with the current one. -->
+<!-- @component Compares two versions, and each conflicting version with the current one. -->
 <script lang="ts">
   import { param } from '#lib/address.ts';
   import { read } from '#lib/api/cache.ts';
@@ -7,12 +7,14 @@
   import Filter from '#lib/components/Filter.svelte';
   import Notice from '#lib/components/Notice.svelte';
   import Skeleton from '#lib/components/Skeleton.svelte';
+  import CompareVersions from '#lib/documents/CompareVersions.svelte';
   import Difference from '#lib/documents/Difference.svelte';
   import { amount } from '#lib/text/units.ts';
 
   let { path, document }: { path: InFormation & { document_id: string }; document: Schemas['DocumentView'] } =
     $props();
   const first = $derived(document.history_from ?? 1);
+  const isByChange = $derived(document.changes > first && param('by') !== 'versions');
   const chosen = (name: string, fallback: number) => Number(param(name).trim() || fallback);
   const to = $derived(chosen('to', document.changes));
   const from = $derived(chosen('from', Math.max(to - 1, first)));
@@ -33,8 +35,8 @@
     return { content: found?.data?.content, problem: changes.problem ?? found?.problem };
   }
 
-  const left = $derived(isValid ? version(from) : undefined);
-  const right = $derived(isValid ? version(to) : undefined);
+  const left = $derived(isByChange && isValid ? version(from) : undefined);
+  const right = $derived(isByChange && isValid ? version(to) : undefined);
   const problem = $derived(left?.problem ?? right?.problem);
   // The latest change of a busy document keeps moving, so the previous pair stays while the next one loads.
   let previous: Record<'left' | 'right', { title: string; content: unknown }> | undefined;
@@ -48,23 +50,29 @@
   });
 </script>
 
-{#if document.changes > first || document.versions}
-  <div class="row filters">
-    {#if document.changes > first}
-      <Filter name="from" label="From change" /><Filter name="to" label="To change" />
-    {/if}
+<div class="row filters">
+  {#if document.changes > first}
     <Filter
-      name="fields"
-      label="Fields"
+      name="by"
+      label="Compare"
       choices={[
-        ['', 'differences'],
-        ['all', 'all'],
+        ['', 'changes'],
+        ['versions', 'kept versions'],
       ]}
     />
-  </div>
-{/if}
-{#if document.changes <= first}
-  <p class="quiet">The document has no earlier version to compare with.</p>
+  {/if}
+  {#if isByChange}<Filter name="from" label="From change" /><Filter name="to" label="To change" />{/if}
+  <Filter
+    name="fields"
+    label="Fields"
+    choices={[
+      ['', 'differences'],
+      ['all', 'all'],
+    ]}
+  />
+</div>
+{#if !isByChange}
+  <CompareVersions document={path} />
 {:else if !isValid}
   <Notice tone="warn">Enter change numbers from {first} to {document.changes}.</Notice>
 {:else if from === to}

@@ -9,6 +9,7 @@
   import Loaded from '#lib/components/Loaded.svelte';
   import Name from '#lib/components/Name.svelte';
   import Notice from '#lib/components/Notice.svelte';
+  import Skeleton from '#lib/components/Skeleton.svelte';
   import Table from '#lib/components/Table.svelte';
   import Time from '#lib/components/Time.svelte';
   import ClockFault from '#lib/documents/ClockFault.svelte';
@@ -18,6 +19,7 @@
   import type { DocumentRef } from '#lib/documents/acts.ts';
   import { clockParam, hasDeviceTime, timeOf } from '#lib/documents/clock.ts';
   import { cellText } from '#lib/documents/columns.ts';
+  import { type Version, readVersion } from '#lib/documents/versions.ts';
   import { prettyJson } from '#lib/text/json.ts';
   import { shortId } from '#lib/text/names.ts';
   import { clockTime, zoneName } from '#lib/text/time.ts';
@@ -29,18 +31,22 @@
     read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions', document, { clock }),
   );
   const isTimed = $derived(hasDeviceTime(source.data));
-  const selected = $derived(at && source.data?.find((version) => timeOf(version, clock) <= at));
-  // Versions that arrived together have the same time, so they are numbered from the oldest one.
-  const keys = $derived.by(() => {
-    const byTime = Map.groupBy(source.data ?? [], ({ last_modified }) => last_modified);
-    return new Map(
-      [...byTime].flatMap(([time, all]) =>
-        all.map((one, index) => [one, `${time}/${all.length - index}`] as const),
-      ),
+  /** Versions that arrived together have the same time, so a link also has the version's sequence. */
+  const sequence = $derived(numberParam('version'));
+  const exact = $derived(at && sequence ? readVersion(document, at, sequence, clock) : undefined);
+  const selected = $derived(
+    exact?.version ?? (at && source.data?.find((version) => timeOf(version, clock) <= at)),
+  );
+  const hrefOf = (version: Version) =>
+    urlOf(
+      page.url.pathname,
+      {},
+      {
+        ...Object.fromEntries(page.url.searchParams),
+        at: timeOf(version, clock),
+        version: version.document_sequence,
+      },
     );
-  });
-  const hrefAt = (at: number) =>
-    urlOf(page.url.pathname, {}, { ...Object.fromEntries(page.url.searchParams), at });
 </script>
 
 <div class="row filters">
@@ -51,7 +57,15 @@
     <VersionExports {document} label="Export" hasPositions={source.data.some(({ position }) => position)} />
   {/if}
 </div>
-{#if at}
+{#if at && exact?.version}
+  {#if exact.version.content === null}
+    <Notice tone="off">This version is a deletion, or wasn't kept.</Notice>
+  {:else}
+    <Code label="Content as of {clockTime(at)}" text={prettyJson(exact.version.content)} />
+  {/if}
+{:else if exact?.isLoading}
+  <Skeleton />
+{:else if at}
   {const past = $derived(
     read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}', document, { at, clock }),
   )}
@@ -77,13 +91,16 @@
 <Table
   label="Versions"
   {source}
-  key={(version) => keys.get(version) ?? version.last_modified}
+  key={({ last_modified, document_sequence }) => `${last_modified}/${document_sequence}`}
   columns={[isTimed && !clock ? 'Device time' : 'Observed', 'Content']}
   empty="No versions are kept."
 >
   {#snippet cells(version)}
     <td>
-      <a href={hrefAt(timeOf(version, clock))} aria-current={version === selected || undefined}>
+      <a
+        href={hrefOf(version)}
+        aria-current={(selected && version.document_sequence === selected.document_sequence) || undefined}
+      >
         <Time at={timeOf(version, clock)} only="clock" />
       </a>
       {#if isTimed}

@@ -5,9 +5,10 @@ import { affectedDevices, confirmDisconnecting } from '#lib/devices/disconnectio
 import { createToken } from '#lib/devices/tokens.ts';
 import { PRESET_SUMMARY, savePolicies } from '#lib/formations/policies.ts';
 import type { Act } from '#lib/forms/acts.svelte.ts';
+import { DRY_RUN, effectsOf } from '#lib/forms/effects.ts';
 import { Entered, type FieldSpec, REASON, reasonOption, toValues } from '#lib/forms/fields.ts';
 import { changedFields } from '#lib/forms/merge.ts';
-import { ID_HINT, whatGoes } from '#lib/organizations/acts.ts';
+import { ID_HINT } from '#lib/organizations/acts.ts';
 import { commandLine } from '#lib/text/shell.ts';
 import { TIME_UNITS, exactQuantity } from '#lib/text/units.ts';
 
@@ -251,7 +252,7 @@ export function deleteFormation(formation: Formation): Act {
         },
         REASON,
       ],
-      preview: () => send('delete', ROUTE, formation, { query: { dry_run: true } }).then(whatGoes),
+      preview: () => effectsOf(send('delete', ROUTE, formation, DRY_RUN)),
       command: (form) =>
         commandLine('formation delete', [app_id], {
           org: org_id,

@@ -6,6 +6,7 @@ import { Problem } from '#lib/api/problem.ts';
 import type { InFormation, Schemas } from '#lib/api/routes.ts';
 import { session } from '#lib/api/session.svelte.ts';
 import type { Act, Outcome } from '#lib/forms/acts.svelte.ts';
+import { DRY_RUN, type Effect, effectsOf } from '#lib/forms/effects.ts';
 import { type Entered, type FieldSpec, toValues } from '#lib/forms/fields.ts';
 import { spellOut } from '#lib/text/durations.ts';
 import { commandLine, periodOption } from '#lib/text/shell.ts';
@@ -16,8 +17,7 @@ type Stored = Schemas['PoliciesView'];
 
 export const PRESET_SUMMARY =
   'Beacons, platforms and positions expire, _deleted: true deletes a document, and timestamps decide which version is newer.';
-const DELETES_STORED =
-  'It applies to the stored documents too, and deletes those that it covers with their history.';
+const ROUTE = '/orgs/{org_id}/formations/{app_id}/policies';
 const FIELDS: FieldSpec[] = [
   {
     name: 'expire_after_ms',
@@ -85,21 +85,11 @@ function keptMs(policies: Rule[], collection: string): number {
 /** Like `keptMs`. Without a collection, returns the longest time of any. Undefined if the policies are unknown. */
 export function readKeptMs(formation: InFormation, collection?: string): number | undefined {
   if (!session.may('formation:read', formation)) return undefined;
-  const policies = read('/orgs/{org_id}/formations/{app_id}/policies', formation).data?.policies;
+  const policies = read(ROUTE, formation).data?.policies;
   if (!policies) return undefined;
   return collection === undefined
     ? Math.max(0, ...policies.map((rule) => rule.keep_versions_ms ?? 0))
     : keptMs(policies, collection);
-}
-
-/** Returns a warning for each pattern whose kept versions a change of the policies would delete. */
-export function versionLosses(from: Rule[], to: Rule[]): string[] {
-  return [...new Set([...from, ...to].map(({ collection }) => collection))].flatMap((pattern) => {
-    const kept = keptMs(to, pattern);
-    if (kept >= keptMs(from, pattern)) return [];
-    const which = kept ? ` that were superseded more than ${spellOut(kept)} ago` : '';
-    return `This permanently deletes the kept versions of ${pattern}${which}.`;
-  });
 }
 
 /** Replaces the policy with the same pattern, or adds one before the first pattern that would hide it. */
@@ -144,8 +134,22 @@ export async function savePolicies(
   body: Schemas['PoliciesBody'],
   revision?: number,
 ): Promise<Outcome> {
-  await send('put', '/orgs/{org_id}/formations/{app_id}/policies', formation, { body, revision });
+  await send('put', ROUTE, formation, { body, revision });
   return { message: 'Saved.' };
+}
+
+function previewPolicies(formation: InFormation, body: Schemas['PoliciesBody']): Promise<Effect[]> {
+  return effectsOf(send('put', ROUTE, formation, { ...DRY_RUN, body }));
+}
+
+/** Returns the pattern of a new policy. */
+function newPattern(form: Entered, { policies }: Stored): string {
+  const pattern = form.text('collection');
+  if (policies.some(({ collection }) => collection === pattern))
+    throw Problem.ofField('collection', `${pattern} already has a policy. Edit that one instead.`);
+  if (/[,;]/.test(pattern))
+    throw Problem.ofField('collection', 'Enter one collection or pattern. Each needs a policy of its own.');
+  return pattern;
 }
 
 /** Without a rule, adds one. */
@@ -157,7 +161,8 @@ export function editPolicy(formation: InFormation, stored: Stored, rule?: Rule):
     required: true,
   };
   const pattern = (form: Entered) => rule?.collection ?? form.text('collection');
-  const policiesOf = (form: Entered) => withRule(stored.policies, ruleOf(form, pattern(form)));
+  const policiesOf = (form: Entered) =>
+    withRule(stored.policies, ruleOf(form, rule?.collection ?? newPattern(form, stored)));
   return {
     label: rule ? 'Edit…' : 'New policy',
     permission: 'formation:update',
@@ -165,7 +170,6 @@ export function editPolicy(formation: InFormation, stored: Stored, rule?: Rule):
     dialog: {
       title: rule ? `Policy for ${rule.collection}` : 'New policy',
       submit: 'Save',
-      text: DELETES_STORED,
       fields: rule ? FIELDS : [collection, ...FIELDS],
       values:
         rule &&
@@ -175,7 +179,7 @@ export function editPolicy(formation: InFormation, stored: Stored, rule?: Rule):
           absence_ms: exactQuantity(rule.absence_ms, TIME_UNITS),
           keep_versions_ms: exactQuantity(rule.keep_versions_ms, TIME_UNITS),
         }),
-      warnings: async (form) => versionLosses(stored.policies, policiesOf(form)),
+      effects: (form) => previewPolicies(formation, { policies: policiesOf(form) }),
       command: (form) =>
         commandLine('formation policy set', [formation.app_id, pattern(form)], {
           org: formation.org_id,
@@ -206,7 +210,7 @@ export function removePolicy(formation: InFormation, stored: Stored, { collectio
       title: `Remove the policy for ${collection}`,
       submit: 'Remove',
       text: "The next policy that matches then applies. Documents that have expired don't return.",
-      warnings: async () => versionLosses(stored.policies, policies),
+      effects: () => previewPolicies(formation, { policies }),
       command: () =>
         commandLine('formation policy remove', [formation.app_id, collection], { org: formation.org_id }),
     },
@@ -222,7 +226,8 @@ export function addPreset(formation: InFormation, { policies, revision }: Stored
     dialog: {
       title: "Add Peat's policies",
       submit: 'Add',
-      text: `${PRESET_SUMMARY} ${DELETES_STORED}`,
+      text: PRESET_SUMMARY,
+      effects: () => previewPolicies(formation, { policies, preset: true }),
       command: () => commandLine('formation policy preset', [formation.app_id], { org: formation.org_id }),
     },
     run: () => savePolicies(formation, { policies, preset: true }, revision),
@@ -239,6 +244,7 @@ export function switchDefaults(formation: InFormation, { policies, revision, pea
       title: `Switch Peat's defaults ${state}`,
       submit: `Switch ${state}`,
       text: "With the defaults, the version fields of Peat's types order versions, fields such as timestamp give the device's time, and _deleted deletes a document but keeps its history.",
+      effects: () => previewPolicies(formation, { policies, peat_defaults: !peat_defaults }),
       command: () =>
         commandLine('formation policy defaults', [formation.app_id, state], { org: formation.org_id }),
     },

@@ -11,10 +11,13 @@
   import Notice from '#lib/components/Notice.svelte';
   import SessionEnd from '#lib/components/SessionEnd.svelte';
   import Time from '#lib/components/Time.svelte';
+  import Effects from '#lib/forms/Effects.svelte';
   import Fields from '#lib/forms/Fields.svelte';
   import { type Act, type ActDialog, type Finding, acts } from '#lib/forms/acts.svelte.ts';
+  import type { Effect } from '#lib/forms/effects.ts';
   import { Entered, type FieldSpec, type Values, withoutKind } from '#lib/forms/fields.ts';
   import { mergeValues } from '#lib/forms/merge.ts';
+  import { inFormWords } from '#lib/forms/wording.ts';
   import { withApproval } from '#lib/organizations/approvals.ts';
   import { withMarks } from '#lib/text/names.ts';
 
@@ -38,6 +41,7 @@
   let problem = $state.raw<Problem>();
   let finding = $state.raw<Finding>();
   let warnings = $state.raw<string[]>([]);
+  let effects = $state.raw<Effect[]>([]);
 
   const form = $derived(new Entered(values));
   const own = $derived(typeof dialog.fields === 'function' ? dialog.fields(form) : (dialog.fields ?? []));
@@ -65,6 +69,7 @@
       if (!merged.changed.length) return;
       base = theirs;
       values = merged.values;
+      effects = [];
       changed = merged.changed.filter(labelOf);
       // The time of a change made between saving a draft and opening this form is unknown.
       changedAt = theirs === opened.values ? undefined : connection.now;
@@ -75,6 +80,7 @@
   function keepDraft() {
     finding = undefined;
     warnings = [];
+    effects = [];
     const kept = own
       .filter(({ name, secret }) => !secret && !PASSWORD_IN_URL.test(form.text(name)))
       .map(({ name }) => [name, values[name]]);
@@ -110,7 +116,7 @@
       validate();
       await work();
     } catch (error) {
-      problem = Problem.from(error);
+      problem = inFormWords(Problem.from(error), own);
       if (problem.status === 412) await refreshShown();
       await tick();
       document.querySelector<HTMLElement>('dialog [aria-invalid=true]')?.focus();
@@ -123,8 +129,14 @@
       warnings = await dialog.warnings(form, new Entered(base));
       if (warnings.length) return;
     }
+    if (dialog.effects && !effects.length) {
+      const found = await dialog.effects(form, new Entered(base));
+      effects = found.some(({ impact }) => impact !== 'kept') ? found : [];
+      if (effects.length) return;
+    }
     const outcome = await withApproval(() => act.run(form, new Entered(base)));
-    close();
+    if (outcome?.keepsDraft) acts.open = undefined;
+    else close();
     await acts.finish(outcome);
   }
 </script>
@@ -143,10 +155,12 @@
     {#if preview}
       {#await preview}
         <Notice tone="off">Checking what this affects…</Notice>
-      {:then text}
-        <Notice tone={act.danger ? 'warn' : 'off'}>
-          {text}
-        </Notice>
+      {:then found}
+        {#if typeof found === 'string'}
+          <Notice tone={act.danger ? 'warn' : 'off'}>{found}</Notice>
+        {:else}
+          <Effects effects={found} />
+        {/if}
       {:catch error}
         <Failure problem={Problem.from(error)} />
       {/await}
@@ -173,6 +187,7 @@
       <SessionEnd />
       {#if finding}<Notice tone={finding.ok ? 'well' : 'warn'} role="status">{finding.text}</Notice>{/if}
       {#if warnings.length}<Notice tone="warn" role="status">{warnings.join(' ')}</Notice>{/if}
+      {#if effects.length}<Effects {effects} />{/if}
       {#if problem}<Failure {problem} />{/if}
       <div class="row">
         {#if dialog.trial}
@@ -187,7 +202,7 @@
         <span class="grow quiet" role="status">{busy ? 'Working…' : ''}</span>
         <button type="button" disabled={busy} onclick={close}>Cancel</button>
         <button class={['primary', { danger: act.danger }]} aria-disabled={busy}>
-          {dialog.submit}{warnings.length ? ' anyway' : ''}
+          {dialog.submit}{warnings.length || effects.length ? ' anyway' : ''}
         </button>
       </div>
     </footer>

@@ -6,6 +6,7 @@
   import Failure from '#lib/components/Failure.svelte';
   import Fields from '#lib/forms/Fields.svelte';
   import { Entered, type FieldSpec, type Values } from '#lib/forms/fields.ts';
+  import { inFormWords } from '#lib/forms/wording.ts';
 
   let {
     fields,
@@ -31,7 +32,7 @@
       if (asked === JSON.stringify(values)) answer = result;
     } catch (error) {
       answer = undefined;
-      problem = Problem.from(error);
+      problem = inFormWords(Problem.from(error), fields);
     }
   }
 

@@ -7,6 +7,7 @@ import { refreshShown } from '#lib/api/cache.ts';
 import { connection } from '#lib/api/connection.svelte.ts';
 import { Problem } from '#lib/api/problem.ts';
 import { type Scope, session, whyDenied } from '#lib/api/session.svelte.ts';
+import type { Effect } from '#lib/forms/effects.ts';
 import { Entered, type FieldSpec, type Values } from '#lib/forms/fields.ts';
 import { withApproval } from '#lib/organizations/approvals.ts';
 
@@ -16,6 +17,8 @@ export interface Act {
   permission?: string;
   scope?: Scope;
   danger?: boolean;
+  /** Why the action is certain to fail now. */
+  obstacle?: string;
   /** The action needs no quorum: it changes only the page, or is for a node that is not part of a cluster. */
   withoutMajority?: boolean;
   /** Without a dialog, the action runs immediately, which suits actions that can be undone. */
@@ -28,7 +31,7 @@ export interface ActDialog {
   submit: string;
   text?: string;
   /** Queries the gateway for what the action would affect. */
-  preview?: () => Promise<string>;
+  preview?: () => Promise<string | Effect[]>;
   fields?: FieldSpec[] | ((form: Entered) => FieldSpec[]);
   /** The stored values. If they change while the form is open, they are merged into it. */
   values?: Values;
@@ -37,6 +40,8 @@ export interface ActDialog {
   typed?: string;
   /** Returns the consequences of the entered values. If there are any, the user has to submit a second time. */
   warnings?: (form: Entered, base: Entered) => Promise<string[]>;
+  /** Like `warnings`, from a dry run. */
+  effects?: (form: Entered, base: Entered) => Promise<Effect[]>;
   command?: (form: Entered) => string;
   trial?: { label: string; run(form: Entered): Promise<Finding> };
 }
@@ -60,6 +65,8 @@ export interface Outcome {
   address?: string;
   secret?: ShownOnce;
   next?: Act;
+  /** The action has to be repeated later, so its form keeps what was entered. */
+  keepsDraft?: boolean;
 }
 
 /** Returns the action for use in a guided sequence: it doesn't leave the page or start another action. */
@@ -80,10 +87,10 @@ class Acts {
   settling = $state(0);
 
   /** Returns the reason why an action is currently unavailable, if any. */
-  obstacle({ permission, scope, withoutMajority }: Act): string | undefined {
+  obstacle({ permission, scope, withoutMajority, obstacle }: Act): string | undefined {
     if (permission && !session.may(permission, scope)) return whyDenied(permission);
     return withoutMajority || !connection.outage
-      ? undefined
+      ? obstacle
       : `Changes are disabled until ${connection.outage}.`;
   }
 

@@ -48,7 +48,8 @@
     const all = [...chosen, ...clusters.filter(({ members }) => members.length === 1)].map(
       ({ x, y, members: [unit] }) => {
         const name = withMarks(unit.label.replace(/^(.{24}).+/su, '$1…'));
-        const age = (unit.isSilent ? 'silent, ' : '') + duration(Math.floor((now - unit.time) / 1000) * 1000);
+        const age =
+          (unit.state ? `${unit.state}, ` : '') + duration(Math.floor((now - unit.time) / 1000) * 1000);
         const length = (name.length + age.length + 1) * CHARACTER_PX;
         const isFlipped = x > 0 && x + 12 + length > width / 2;
         const left = isFlipped ? x - 12 - length : x + 12;
@@ -107,7 +108,7 @@
 {#each dots as { x, y }, index (index)}<circle class="dot" cx={x} cy={y} r="2.5" />{/each}
 {#each groups as { x, y, members } (members[0].key)}
   {const stale = $derived(sumOf(members, (unit) => Number(isStale(unit))))}
-  {const silent = $derived(sumOf(members, ({ isSilent }) => Number(isSilent)))}
+  {const silent = $derived(sumOf(members, ({ state }) => Number(state === 'silent')))}
   {const radius = $derived(radiusOf(members.length))}
   <g
     class={['cluster', { stale: stale === members.length }]}
@@ -134,8 +135,8 @@
     class={[
       'unit',
       {
-        stale: isStale(unit),
-        silent: unit.isSilent,
+        stale: isStale(unit) || unit.state === 'retired',
+        silent: unit.state === 'silent',
         selected: unit === selected,
         labeled: isLabeled || unit === selected,
       },
@@ -145,7 +146,7 @@
     onclick={() => onselect(unit)}
   >
     <circle class="target" r="11" />
-    {#if unit.isSilent}<path d={TRIANGLE} />{:else}<circle r="6" />{/if}
+    {#if unit.state === 'silent'}<path d={TRIANGLE} />{:else}<circle r="6" />{/if}
     <text x={isFlipped ? -14 : 14} y="4" text-anchor={isFlipped ? 'end' : 'start'}>
       <tspan>{name}</tspan>
       <tspan class="age">{age}</tspan>

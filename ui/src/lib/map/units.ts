@@ -8,6 +8,9 @@ export const LABEL_FIELDS = ['callsign', 'name'];
 /** Up to this many units are drawn in more detail. */
 export const FEW_UNITS_MAX = 25;
 
+/** The states of devices that the map shows. */
+export const MARKED_STATES = ['silent', 'retired'];
+
 /** A version of a document that has a position. */
 export interface Unit {
   key: string;
@@ -16,8 +19,8 @@ export interface Unit {
   /** By the clock that the map goes by. */
   time: number;
   deviceTime: Schemas['ObservedVersion']['device_time'];
-  /** Whether the device that the document describes is silent. */
-  isSilent: boolean;
+  /** Set if the device that the document describes is in one of `MARKED_STATES`. */
+  state?: string;
 }
 
 /** A unit that is projected onto the map. */
@@ -29,20 +32,26 @@ export function labelsOf(content: unknown): string[] {
   return names.filter((name): name is string => typeof name === 'string' && !!name.trim());
 }
 
-/**
- * Skips versions without a position. `silent` has the IDs of the silent devices. A document describes the device that
- * its key or label names. Its sender proves nothing, because that may be a relay.
- */
+/** Skips versions without a position. The gateway says which documents describe each of `devices`. */
 export function unitsOf(
   versions: Schemas['ObservedVersion'][],
   clock: Clock,
-  silent = new Set<string>(),
+  devices: Pick<Schemas['DevicePresenceView'], 'state' | 'unit'>[] = [],
 ): Unit[] {
+  const states = new Map(
+    devices.flatMap(({ state, unit }) => unit?.documents.map((key) => [key, state] as const) ?? []),
+  );
   return versions.flatMap((version) => {
     const { doc_id, position, device_time, content } = version;
     if (!position) return [];
     const label = labelsOf(content)[0] ?? doc_id;
-    const isSilent = silent.size > 0 && [label, ...doc_id.split(/[:/]/)].some((name) => silent.has(name));
-    return { key: doc_id, label, position, time: timeOf(version, clock), deviceTime: device_time, isSilent };
+    return {
+      key: doc_id,
+      label,
+      position,
+      time: timeOf(version, clock),
+      deviceTime: device_time,
+      state: states.get(doc_id),
+    };
   });
 }

@@ -63,7 +63,11 @@
           <State tone="warn" text="failing" />
         {:else}
           <State
-            {...orUnknown(delivered_at ? { tone: 'well', text: 'working' } : { tone: 'off', text: 'idle' })}
+            {...orUnknown(
+              delivered_at
+                ? { tone: 'well', text: 'last notification delivered' }
+                : { tone: 'off', text: 'idle' },
+            )}
           />
         {/if}
       </td>

@@ -86,11 +86,13 @@ export function setNotifier(org_id: string | undefined, stored?: Notifier): Act 
         heartbeat_interval_ms: exactQuantity(stored?.heartbeat_interval_ms, TIME_UNITS),
         selector: stored?.selector ?? '',
       },
-      fields: [
+      fields: (form) => [
         ...(stored ? [] : [NAME]),
         url,
         ...SETTINGS,
-        ...credentialFields('Webhook'),
+        ...credentialFields('Webhook').filter(
+          ({ name }) => name !== 'signing_secret' || form.text('format') !== 'slack',
+        ),
         ...(stored ? [REMOVE_CREDENTIALS_FIELD] : []),
       ],
       command: (form) =>
@@ -108,9 +110,6 @@ export function setNotifier(org_id: string | undefined, stored?: Notifier): Act 
     },
     async run(form) {
       const notifier = nameOf(form);
-      // The same request would replace an existing notifier.
-      if (!stored && readNotifiers(org_id).data?.some(({ name }) => name === notifier.toLowerCase()))
-        throw Problem.ofField('name', `A notifier named ${notifier} already exists.`);
       const replacesSecrets = stored && (form.flag('url') || changesCredentials(form));
       const body = {
         url: form.optional('url'),
@@ -123,11 +122,21 @@ export function setNotifier(org_id: string | undefined, stored?: Notifier): Act 
         heartbeat_interval_ms: form.milliseconds('heartbeat_interval_ms') || undefined,
         selector: form.optional('selector'),
       };
-      const options = { body, revision: stored?.revision };
-      const saved = await (org_id
-        ? send('put', '/orgs/{org_id}/notifiers/{notifier}', { org_id, notifier }, options)
-        : send('put', '/cluster/notifiers/{notifier}', { notifier }, options));
-      return { message: 'Saved.', secret: signingSecret(saved.signing_secret) };
+      // Revision 0 keeps the request from replacing an existing notifier.
+      const options = { body, revision: stored?.revision ?? 0 };
+      const saved = await (
+        org_id
+          ? send('put', '/orgs/{org_id}/notifiers/{notifier}', { org_id, notifier }, options)
+          : send('put', '/cluster/notifiers/{notifier}', { notifier }, options)
+      ).catch((problem: Problem) => {
+        const isTaken = !stored && problem.status === 412;
+        throw isTaken ? Problem.ofField('name', `A notifier named ${notifier} already exists.`) : problem;
+      });
+      // Slack and Mattermost don't check signatures.
+      return {
+        message: 'Saved.',
+        secret: saved.format === 'slack' ? undefined : signingSecret(saved.signing_secret),
+      };
     },
   };
 }

@@ -1,13 +1,12 @@
 import { to } from '#lib/address.ts';
 import { send } from '#lib/api/client.ts';
 import type { Schemas } from '#lib/api/routes.ts';
-import { whoIsDisconnected } from '#lib/devices/disconnections.ts';
 import type { Act } from '#lib/forms/acts.svelte.ts';
+import { DRY_RUN, effectsOf } from '#lib/forms/effects.ts';
 import { Entered, REASON, reasonOption, toValues } from '#lib/forms/fields.ts';
 import { changedFields } from '#lib/forms/merge.ts';
-import { inWords } from '#lib/text/names.ts';
 import { commandLine } from '#lib/text/shell.ts';
-import { BYTE_UNITS, counted, exactQuantity } from '#lib/text/units.ts';
+import { BYTE_UNITS, exactQuantity } from '#lib/text/units.ts';
 
 export type Organization = Schemas['OrganizationView'];
 
@@ -20,17 +19,6 @@ const COUNTED_QUOTAS = Object.entries({
 });
 
 export const ID_HINT = "Letters, digits, _ and -. It can't be changed later.";
-
-/** Summarizes the counts from a deletion's dry run in a sentence. */
-export function whatGoes({ connected_devices, ...counts }: Schemas['DeletionPreview']): string {
-  const parts = Object.entries(counts)
-    .filter(([, count]) => count)
-    .map(([name, count]) => counted(count, inWords(name).replace(/s$/, '')));
-  const deleted = parts.length
-    ? `This permanently deletes ${new Intl.ListFormat('en-GB').format(parts)}.`
-    : "No other resources are deleted. This can't be undone.";
-  return connected_devices ? `${deleted} ${whoIsDisconnected(connected_devices)}` : deleted;
-}
 
 export function createOrganization(): Act {
   return {
@@ -63,6 +51,15 @@ export function changeOrganization(organization: Organization): Act {
     ...Object.fromEntries(COUNTED_QUOTAS.map(([name]) => [name, form.integer(name)])),
     max_journal_bytes: form.bytes('max_journal_bytes'),
   });
+  const bodyOf = (form: Entered, base: Entered) =>
+    changedFields(
+      (entered) => ({
+        display_name: entered.text('display_name'),
+        quotas: changedFields(quotasOf, entered, base),
+      }),
+      form,
+      base,
+    );
   return {
     label: 'Edit…',
     permission: 'organization:update',
@@ -85,17 +82,11 @@ export function changeOrganization(organization: Organization): Act {
           required: true,
         })),
       ],
+      effects: (form, base) =>
+        effectsOf(send('patch', '/orgs/{org_id}', organization, { ...DRY_RUN, body: bodyOf(form, base) })),
     },
     async run(form, base) {
-      const body = changedFields(
-        (entered) => ({
-          display_name: entered.text('display_name'),
-          quotas: changedFields(quotasOf, entered, base),
-        }),
-        form,
-        base,
-      );
-      await send('patch', '/orgs/{org_id}', organization, { body, revision });
+      await send('patch', '/orgs/{org_id}', organization, { body: bodyOf(form, base), revision });
       return { message: 'Saved.' };
     },
   };
@@ -112,8 +103,7 @@ export function deleteOrganization({ org_id, revision }: Organization): Act {
       submit: 'Delete',
       typed: org_id,
       fields: [REASON],
-      preview: () =>
-        send('delete', '/orgs/{org_id}', { org_id }, { query: { dry_run: true } }).then(whatGoes),
+      preview: () => effectsOf(send('delete', '/orgs/{org_id}', { org_id }, DRY_RUN)),
       command: (form) => commandLine('org delete', [org_id], reasonOption(form)),
     },
     async run(form) {

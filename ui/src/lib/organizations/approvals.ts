@@ -1,6 +1,7 @@
 // Under the two-person rule, the most sensitive actions require another person's approval first.
 
 import { to } from '#lib/address.ts';
+import { read } from '#lib/api/cache.ts';
 import { send } from '#lib/api/client.ts';
 import { Problem } from '#lib/api/problem.ts';
 import type { BodyOf, RowOf } from '#lib/api/routes.ts';
@@ -11,7 +12,7 @@ import { retentionInWords, retentionOptions } from '#lib/organizations/retention
 import { inWords } from '#lib/text/names.ts';
 import { commandLine } from '#lib/text/shell.ts';
 
-type Approval = RowOf<'/orgs/{org_id}/approvals'>;
+export type Approval = RowOf<'/orgs/{org_id}/approvals'>;
 type GuardedAct = BodyOf<'/orgs/{org_id}/approvals'>['act'];
 
 export function guardedActName(act: GuardedAct): string {
@@ -28,7 +29,7 @@ export async function withApproval(run: () => Promise<Outcome | void>): Promise<
   } catch (error) {
     const { approval } = Problem.from(error);
     if (!approval) throw error;
-    return { next: requestApproval(approval.org_id, approval.act) };
+    return { next: requestApproval(approval.org_id, approval.act), keepsDraft: true };
   }
 }
 
@@ -38,7 +39,7 @@ function requestApproval(org_id: string, act: GuardedAct): Act {
     dialog: {
       title: 'A second person must approve',
       submit: 'Request approval',
-      text: `No changes were made: the two-person rule is enabled for ${org_id}. After someone else approves “${guardedActName(act)}”, repeat the action.`,
+      text: `No changes were made: the two-person rule is enabled for ${org_id}. After someone else approves “${guardedActName(act)}”, repeat the action. This tab keeps what you have entered, except secrets.`,
       fields: [{ ...REASON, required: true }],
       command: (form) =>
         commandLine('approval request', [act.kind.replaceAll('_', '-')], {
@@ -58,7 +59,7 @@ function requestApproval(org_id: string, act: GuardedAct): Act {
         { org_id },
         { body: { act, reason: form.text('reason') } },
       );
-      return { address: to`/orgs/${org_id}/approvals` };
+      return { message: 'Approval requested.', address: to`/orgs/${org_id}/approvals` };
     },
   };
 }
@@ -67,7 +68,16 @@ export function isOwnRequest({ requested_by }: Approval): boolean {
   return requested_by === session.current?.principal;
 }
 
-export function grantApproval(org_id: string, { approval_id, act, requested_by }: Approval): Act {
+/** Returns the requests of all organizations on which the user may decide, and their own denied ones. */
+export function readOwnApprovals(): Approval[] {
+  return (session.current?.grants.length && read('/approvals', {}).data) || [];
+}
+
+export function awaitsMyApproval(approval: Approval): boolean {
+  return !approval.approved_by && !approval.denied_by && !isOwnRequest(approval);
+}
+
+export function grantApproval({ org_id, approval_id, act, requested_by }: Approval): Act {
   return {
     label: 'Approve…',
     dialog: {
@@ -82,8 +92,8 @@ export function grantApproval(org_id: string, { approval_id, act, requested_by }
   };
 }
 
-export function withdrawApproval(org_id: string, approval: Approval): Act {
-  const { approval_id } = approval;
+export function withdrawApproval(approval: Approval): Act {
+  const { org_id, approval_id } = approval;
   return {
     label: isOwnRequest(approval) ? 'Withdraw' : 'Deny',
     async run() {

@@ -8,6 +8,12 @@ import { releaseCluster } from '#lib/cluster/acts.ts';
 import { membersByName } from '#lib/cluster/members.ts';
 import type { Tone } from '#lib/components/tone.ts';
 import type { Act } from '#lib/forms/acts.svelte.ts';
+import {
+  awaitsMyApproval,
+  grantApproval,
+  guardedActName,
+  readOwnApprovals,
+} from '#lib/organizations/approvals.ts';
 import { problemNeeds } from '#lib/overview/problems.ts';
 import { inWords } from '#lib/text/names.ts';
 
@@ -79,6 +85,19 @@ function statusNeeds(): Need[] {
   return needs;
 }
 
+function approvalNeeds(): Need[] {
+  return readOwnApprovals()
+    .filter(awaitsMyApproval)
+    .map((approval) => ({
+      tone: 'warn',
+      text: `${approval.requested_by} needs an approval in ${approval.org_id}`,
+      detail: `${guardedActName(approval.act)}: ${approval.reason}`,
+      since: approval.requested_at,
+      href: to`/orgs/${approval.org_id}/approvals`,
+      act: grantApproval(approval),
+    }));
+}
+
 /** Returns the issues for the cluster's page. */
 export function clusterNeeds(): Need[] {
   const { cluster, problems } = sources();
@@ -90,7 +109,10 @@ export function clusterNeeds(): Need[] {
 export function currentNeeds(): Need[] {
   const { cluster, problems } = sources();
   const listed = (problems?.data ?? []).filter(({ kind }) => !cluster?.data || !OF_CLUSTER.includes(kind));
-  return [...unknownNeeds(), ...statusNeeds(), ...problemNeeds(listed, cluster?.data)].sort(
-    (one, other) => Number(other.tone === 'bad') - Number(one.tone === 'bad'),
-  );
+  return [
+    ...unknownNeeds(),
+    ...statusNeeds(),
+    ...problemNeeds(listed, cluster?.data),
+    ...approvalNeeds(),
+  ].sort((one, other) => Number(other.tone === 'bad') - Number(one.tone === 'bad'));
 }

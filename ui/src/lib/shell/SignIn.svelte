@@ -21,7 +21,7 @@
 
   let token = $state('');
   let organization = $state(
-    preferences.signInOrganization.value || (page.params.org_id ?? preferences.organization.value),
+    page.params.org_id ?? (preferences.signInOrganization.value || preferences.organization.value),
   );
   let problem = $state.raw<Problem>();
   let busy = $state(false);

@@ -15,7 +15,8 @@
   const source = $derived(read('/orgs/{org_id}/sinks/{sink_id}/recent-events', { org_id, sink_id }));
 
   /** Summarizes the patches of a change, or else the document that the event contains. */
-  function summary({ kind, body }: Schemas['RecentEvent']): string {
+  function summary({ kind, body, reformatted }: Schemas['RecentEvent']): string {
+    if (reformatted) return `${kind}, sent with earlier settings`;
     if (!body) return `${kind}, content not available`;
     const { patches, after } = body as { patches?: unknown; after?: unknown };
     if (kind === 'change' && Array.isArray(patches)) return patchSummary(patches).trim() || kind;
@@ -56,10 +57,10 @@
     {#snippet details({ sequence, body, reformatted })}
       {#if reformatted}
         <p class="quiet">
-          The sink's settings have changed since, so it delivered this event in another form.
+          The sink's settings have changed since, so the gateway can't tell in which form it delivered this
+          event.
         </p>
-      {/if}
-      {#if body}
+      {:else if body}
         <Code label="Event {sequence}" text={prettyJson(body)} />
       {:else}
         <p class="quiet">
@@ -70,8 +71,11 @@
   </Table>
   {#if source.data?.events.length}
     <p class="quiet">
-      The latest events, read from the journal with this sink's filter and redaction. Encrypted values stay
-      encrypted here. {source.data.truncated ? "Earlier events aren't searched." : ''}
+      The latest events, read from the journal with this sink's filter and redaction. Snapshots from the
+      sink's start, a backfill or a repair aren't listed. Encrypted values stay encrypted here. {source.data
+        .truncated
+        ? "Earlier events aren't searched."
+        : ''}
     </p>
   {/if}
 {/if}

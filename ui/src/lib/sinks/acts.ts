@@ -2,6 +2,7 @@ import { to } from '#lib/address.ts';
 import { readOnce, send } from '#lib/api/client.ts';
 import type { InOrganization, Schemas } from '#lib/api/routes.ts';
 import type { Act, Finding } from '#lib/forms/acts.svelte.ts';
+import { DRY_RUN, effectsOf } from '#lib/forms/effects.ts';
 import {
   type Choice,
   Entered,
@@ -12,7 +13,6 @@ import {
   toValues,
 } from '#lib/forms/fields.ts';
 import { changedFields } from '#lib/forms/merge.ts';
-import { whatGoes } from '#lib/organizations/acts.ts';
 import { backfillSink } from '#lib/sinks/coverage.ts';
 import { KEEPS_CREDENTIALS, REMOVE_CREDENTIALS_FIELD, keptCredentials } from '#lib/sinks/credentials.ts';
 import {
@@ -150,6 +150,9 @@ function bodyOf(form: Entered, stored?: Sink) {
   };
 }
 
+const TEMPORARY_SECRET =
+  "(It was signed with a temporary secret. To test a receiver's check of signatures, enter a signing secret first.)";
+
 function findingOf({ delivered, answer, duration_ms }: Schemas['AttemptView']): Finding {
   return {
     ok: delivered,
@@ -184,8 +187,13 @@ export function createSink({ org_id }: InOrganization, values: Values = {}): Act
       ],
       trial: {
         label: 'Send a test',
-        run: (form) =>
-          send('post', '/orgs/{org_id}/sinks/test', { org_id }, { body: bodyOf(form) }).then(findingOf),
+        async run(form) {
+          const { ok, text } = findingOf(
+            await send('post', '/orgs/{org_id}/sinks/test', { org_id }, { body: bodyOf(form) }),
+          );
+          const isTemporary = form.text('kind') === 'Webhook' && !form.text('signing_secret');
+          return { ok, text: isTemporary ? `${text} ${TEMPORARY_SECRET}` : text };
+        },
       },
     },
     async run(form) {
@@ -291,6 +299,14 @@ export function testSink(sink: Sink): Act {
   };
 }
 
+const SEEK = '/orgs/{org_id}/sinks/{sink_id}/seek';
+
+function seekBody(form: Entered): Schemas['SeekBody'] {
+  const choice = form.text<'beginning' | 'end' | 'snapshot' | 'time' | 'sequence'>('to');
+  if (choice === 'time') return { to: { time_ms: form.time('time') ?? 0 } };
+  return { to: choice === 'sequence' ? { sequence: form.integer('sequence') ?? 0 } : choice };
+}
+
 export function seekSink(sink: Sink): Act {
   const choices: Choice[] = [
     ['beginning', 'the oldest event in the journal'],
@@ -321,20 +337,11 @@ export function seekSink(sink: Sink): Act {
         { name: 'to', label: 'Resume from', choices },
         ...positions.filter(({ name }) => name === form.text('to')),
       ],
+      effects: (form) => effectsOf(send('post', SEEK, sink, { ...DRY_RUN, body: seekBody(form) })),
       command: (form) => commandLine('sink seek', [sink.sink_id], { org: sink.org_id, ...option(form) }),
     },
     async run(form) {
-      const choice = form.text<'beginning' | 'end' | 'snapshot' | 'time' | 'sequence'>('to');
-      const position =
-        choice === 'time'
-          ? { time_ms: form.time('time') ?? 0 }
-          : choice === 'sequence'
-            ? { sequence: form.integer('sequence') ?? 0 }
-            : choice;
-      await send('post', '/orgs/{org_id}/sinks/{sink_id}/seek', sink, {
-        body: { to: position },
-        revision: sink.revision,
-      });
+      await send('post', SEEK, sink, { body: seekBody(form), revision: sink.revision });
       return { message: 'The sink continues from the new position.' };
     },
   };
@@ -351,7 +358,7 @@ export function deleteSink(sink: Sink): Act {
       submit: 'Delete',
       typed: sinkName(sink),
       fields: [REASON],
-      preview: () => send('delete', ROUTE, sink, { query: { dry_run: true } }).then(whatGoes),
+      preview: () => effectsOf(send('delete', ROUTE, sink, DRY_RUN)),
       command: (form) =>
         commandLine('sink delete', [sink.sink_id], { org: sink.org_id, ...reasonOption(form) }),
     },

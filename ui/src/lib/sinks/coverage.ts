@@ -65,7 +65,7 @@ export function dismissBackfill(sink: Sink): Act {
     dialog: {
       title: `Leave ${sinkName(sink)} incomplete`,
       submit: 'Dismiss',
-      text: 'Cancels unfinished backfills, and ends the warning about missing documents. You can still backfill them later.',
+      text: 'Cancels unfinished backfills, and ends the warnings about missing, different and withheld documents. You can still backfill them later.',
       command: () => commandLine('sink backfill', [sink.sink_id], { org: sink.org_id, dismiss: true }),
     },
     run: () => send('delete', BACKFILL, sink).then(() => ({ message: 'Dismissed.' })),

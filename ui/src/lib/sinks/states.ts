@@ -41,18 +41,3 @@ export function eventsBehind({ org_id }: InOrganization): number {
       .map(({ behind }) => behind),
   );
 }
-
-/** Returns whether a sink's filter admits a document and, if given, the kind of its event. */
-export function passesFilter(
-  { filter }: Sink,
-  { app_id, document_id, kind }: { app_id: string; document_id: string; kind?: string },
-): boolean {
-  const passes = (list: string[] | undefined, fits: (item: string) => boolean) =>
-    !list?.length || list.some(fits);
-  return (
-    passes(filter.app_ids, (id) => id === app_id) &&
-    passes(filter.collections, (name) => document_id.split(':')[0] === name) &&
-    passes(filter.key_prefixes, (prefix) => document_id.startsWith(prefix)) &&
-    passes(filter.kinds, (listed) => !kind || listed === kind)
-  );
-}

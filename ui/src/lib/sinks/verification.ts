@@ -9,21 +9,22 @@ export function isReadable({ sink_type }: Sink): boolean {
   return !('Webhook' in sink_type || 'File' in sink_type || 'Mqtt' in sink_type);
 }
 
-export function verifySink(sink: Sink): Act {
+export function verifySink(sink: Sink, repairs = false): Act {
   return {
-    label: 'Verify…',
+    label: repairs ? 'Verify and repair…' : 'Verify…',
     permission: 'sink:update',
     scope: sink,
     dialog: {
       title: `Verify ${sinkName(sink)}`,
       submit: 'Verify',
       text: 'Reads the whole destination and compares it with the gateway, document by document.',
+      values: { repair: repairs ? 'true' : '' },
       fields: [
         {
           name: 'repair',
           label: 'Repair differences',
           kind: 'check',
-          hint: "Delivers the documents that differ again, and deletes those that the gateway doesn't have.",
+          hint: "Delivers the documents that differ again, and deletes those that the gateway doesn't have, or that only a former filter included.",
         },
       ],
       command: (form) =>

@@ -15,7 +15,7 @@
 </script>
 
 <Heading title="Access" about="Roles and permissions. Anything that no role allows is denied.">
-  {#if organizations.length > 1}
+  {#if organizations.length > (session.may('access:read') ? 0 : 1)}
     <Filter
       name="org_id"
       label="Scope"

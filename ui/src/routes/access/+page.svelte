@@ -1,6 +1,6 @@
 <script lang="ts">
   import { grantRole, revokeBinding } from '#lib/access/acts.ts';
-  import { accessScope, scopeName } from '#lib/access/scope.ts';
+  import { accessScope, readSignInProviders, scopeName } from '#lib/access/scope.ts';
   import { to } from '#lib/address.ts';
   import { read } from '#lib/api/cache.ts';
   import { listQuery } from '#lib/api/listing.ts';
@@ -16,9 +16,10 @@
   const scope = $derived(accessScope());
 </script>
 
-{#if read('/session/methods', {}, scope).data?.providers.length === 0}
+{#if readSignInProviders(scope.org_id)?.length === 0}
   <Notice tone="off">
-    Only token sign-in is available. <a href={urlOf(to`/access/idps`, {}, scope)}>Add an identity provider</a>
+    {scope.org_id ?? 'The platform'} has only token sign-in.
+    <a href={urlOf(to`/access/idps`, {}, scope)}>Add an identity provider</a>
     so that people can sign in with their own identities.
   </Notice>
 {/if}

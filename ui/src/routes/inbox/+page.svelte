@@ -7,6 +7,7 @@
   import Heading from '#lib/components/Heading.svelte';
   import Id from '#lib/components/Id.svelte';
   import Name from '#lib/components/Name.svelte';
+  import Part from '#lib/components/Part.svelte';
   import State from '#lib/components/State.svelte';
   import Table from '#lib/components/Table.svelte';
   import Tabs from '#lib/components/Tabs.svelte';
@@ -22,6 +23,8 @@
   import { formationName } from '#lib/formations/acts.ts';
   import ActButton from '#lib/forms/ActButton.svelte';
   import type { Act } from '#lib/forms/acts.svelte.ts';
+  import ApprovalTable from '#lib/organizations/ApprovalTable.svelte';
+  import { readOwnApprovals } from '#lib/organizations/approvals.ts';
   import { listHasKey, withMarks } from '#lib/text/names.ts';
 
   const denied = $derived(param('state') === 'denied');
@@ -32,6 +35,7 @@
   const applicants = $derived(source.data ?? []);
   const counts = $derived(read('/enrollments/counts', {}).data);
   const formations = $derived(counts?.formations.map(formationName) ?? []);
+  const approvals = $derived(readOwnApprovals());
   const ticked = new SvelteSet<string>();
   const chosen = $derived(
     denied ? [] : applicants.filter((applicant) => ticked.has(applicantKey(applicant))),
@@ -64,6 +68,9 @@
 </script>
 
 <Heading title="Inbox" about="Devices waiting for an operator's approval, across all formations." />
+{#if approvals.length}
+  <Part title="Requests under the two-person rule"><ApprovalTable rows={approvals} showsOrganization /></Part>
+{/if}
 <Tabs
   label="Inbox"
   current={denied ? '?state=denied' : to`/inbox`}

@@ -16,6 +16,8 @@
   const me = $derived(session.current);
   const signOut = (label: string, everywhere: boolean): Act => ({
     label,
+    // A session that was opened without a quorum is only a cookie.
+    withoutMajority: !everywhere && !me?.session_id,
     run: () => session.signOut(everywhere),
   });
 </script>

@@ -1,8 +1,13 @@
 <script lang="ts">
   import { grantRole } from '#lib/access/acts.ts';
-  import { SCOPE_FIELDS, accessScope, providerField, rolesByPower } from '#lib/access/scope.ts';
+  import {
+    SCOPE_FIELDS,
+    accessScope,
+    providerField,
+    readSignInProviders,
+    rolesByPower,
+  } from '#lib/access/scope.ts';
   import { to } from '#lib/address.ts';
-  import { read } from '#lib/api/cache.ts';
   import { send } from '#lib/api/client.ts';
   import Notice from '#lib/components/Notice.svelte';
   import Part from '#lib/components/Part.svelte';
@@ -45,7 +50,7 @@
 </script>
 
 <Part title="Check access">
-  {#if read('/session/methods', {}, { org_id: values.org_id }).data?.providers.length === 0}
+  {#if readSignInProviders(values.org_id)?.length === 0}
     <Notice tone="off">
       This checks the access of people who sign in through an identity provider, and there is none yet.
       <a href={to`/access/idps`}>Add an identity provider</a>

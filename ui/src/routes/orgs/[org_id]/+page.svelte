@@ -65,7 +65,12 @@
         <Figure label="Formations" {...use.formations} /><Figure label="Sinks" {...use.sinks} /><Figure
           label="Enrollments this hour"
           {...use.enrollments_last_hour}
-        /><Figure label="Undelivered journal" {...use.journal_bytes} format={byteSize} />
+        /><Figure
+          label="Undelivered journal"
+          used={use.undelivered_journal_bytes}
+          allowed={use.journal_bytes.allowed}
+          format={byteSize}
+        />
       </div>
     {/snippet}
   </Loaded>

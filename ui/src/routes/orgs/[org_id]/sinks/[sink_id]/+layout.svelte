@@ -6,6 +6,7 @@
   import Jobs from '#lib/cluster/Jobs.svelte';
   import Heading from '#lib/components/Heading.svelte';
   import Loaded from '#lib/components/Loaded.svelte';
+  import Message from '#lib/components/Message.svelte';
   import Notice from '#lib/components/Notice.svelte';
   import State from '#lib/components/State.svelte';
   import Tabs from '#lib/components/Tabs.svelte';
@@ -45,13 +46,14 @@
         {#each warnings as warning, index (index)}
           <p>
             <strong>Warning:</strong>
-            {asSentence(warning)}
+            <Message text={warning} />
           </p>
         {/each}
         {#snippet actions()}
-          {#if coverage?.skips.some(({ accepted }) => !accepted)}
-            <ActButton act={dismissBackfill(sink)} /><ActButton act={backfillSink(sink)} primary />
-          {/if}
+          {const remedies = $derived(coverage?.remedies ?? [])}
+          {#if remedies.includes('dismiss')}<ActButton act={dismissBackfill(sink)} />{/if}
+          {#if remedies.includes('repair')}<ActButton act={verifySink(sink, true)} primary />{/if}
+          {#if remedies.includes('backfill')}<ActButton act={backfillSink(sink)} primary />{/if}
         {/snippet}
       </Notice>
     {/if}

@@ -11,8 +11,10 @@
   import { KINDS, type Kind, type Setup, connectDevice, connectFields } from '#lib/devices/connect.ts';
   import { saveFile } from '#lib/download.ts';
   import Fields from '#lib/forms/Fields.svelte';
-  import { acts } from '#lib/forms/acts.svelte.ts';
+  import { acts, inPlace } from '#lib/forms/acts.svelte.ts';
   import { Entered, type Values } from '#lib/forms/fields.ts';
+  import { inFormWords } from '#lib/forms/wording.ts';
+  import { withApproval } from '#lib/organizations/approvals.ts';
   import { asSentence, withMarks } from '#lib/text/names.ts';
 
   let { params } = $props();
@@ -44,9 +46,11 @@
     busy = true;
     problem = undefined;
     try {
-      await acts.finish(await act.run(new Entered(values), new Entered({})));
+      const outcome = await withApproval(() => act.run(new Entered(values), new Entered({})));
+      // Staying on the page keeps the form while an approval is pending.
+      await acts.finish({ ...outcome, next: outcome?.next && inPlace(outcome.next) });
     } catch (error) {
-      problem = Problem.from(error);
+      problem = inFormWords(Problem.from(error), connectFields(kind));
     }
     busy = false;
   }

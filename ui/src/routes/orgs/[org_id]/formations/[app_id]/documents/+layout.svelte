@@ -12,6 +12,9 @@
   import { documentPage } from '#lib/documents/address.ts';
   import { amount, byteSize, counted, matches } from '#lib/text/units.ts';
 
+  /** Sorting `unit-2` before `unit-10` reads all keys, so longer lists are in the order of their bytes. */
+  const SORTED_MAX = 10_000;
+
   let { params, children } = $props();
   const filter = $derived({
     ...pickParams('collection', 'prefix'),
@@ -22,14 +25,21 @@
       .data?.collections.map(({ collection }) => collection)
       .filter(Boolean) ?? [],
   );
-  const matching = $derived(read('/orgs/{org_id}/formations/{app_id}/collections', params, filter).data);
+  const counts = $derived(read('/orgs/{org_id}/formations/{app_id}/collections', params, filter));
+  const matching = $derived(counts.data);
+  const order = $derived.by(() => {
+    if (param('order')) return { order: 'newest' as const };
+    return matching && matching.documents <= SORTED_MAX ? { sort: 'doc_id' } : { order: 'key' as const };
+  });
   const source = $derived(
-    read('/orgs/{org_id}/formations/{app_id}/documents', params, {
-      ...filter,
-      ...pickParams('q'),
-      order: param('order') ? 'newest' : 'key',
-      key_count: false,
-    }),
+    !matching && !counts.problem
+      ? undefined
+      : read('/orgs/{org_id}/formations/{app_id}/documents', params, {
+          ...filter,
+          ...pickParams('q'),
+          ...order,
+          key_count: false,
+        }),
   );
   const chosen = $derived(page.params.document_id);
 
@@ -63,7 +73,7 @@
     />
   {/if}
   <span class="grow wide-only"></span>
-  {#if source.total !== undefined}
+  {#if param('q') && source?.total !== undefined}
     <p class="quiet">{matches(source.total, true)}</p>
   {:else if matching}
     <p class="quiet">
@@ -73,7 +83,7 @@
     </p>
   {/if}
 </div>
-<div class={{ split: chosen || source.data?.length !== 0 }}>
+<div class={{ split: chosen || source?.data?.length !== 0 }}>
   <div class={['stack list', { aside: chosen }]} data-sveltekit-reset="false">
     <Table
       label="Documents"
@@ -105,7 +115,7 @@
       {/snippet}
     </Table>
   </div>
-  {#if chosen || source.data?.length}
+  {#if chosen || source?.data?.length}
     <div class={['stack', { aside: !chosen }]}>
       {#key chosen}{@render children()}{/key}
     </div>

@@ -27,7 +27,7 @@
   import TimeSlider from '#lib/map/TimeSlider.svelte';
   import { Poll } from '#lib/map/poll.svelte.ts';
   import { Tails } from '#lib/map/tails.svelte.ts';
-  import { LABEL_FIELDS, type Unit, unitsOf } from '#lib/map/units.ts';
+  import { LABEL_FIELDS, MARKED_STATES, type Unit, unitsOf } from '#lib/map/units.ts';
   import { clockTime, zoneName } from '#lib/text/time.ts';
   import { DAY_MS, amount, counted } from '#lib/text/units.ts';
 
@@ -65,19 +65,11 @@
   const query = new Poll<Schemas['QueryResult']>(UNIT_PAGES_MAX);
   $effect(() => query.follow(url, !at));
   // Only the present states of devices are known.
-  const silent = $derived(
-    at ? [] : read('/orgs/{org_id}/formations/{app_id}/devices', formation, { filter: 'state:silent' }).data,
-  );
+  const marked = $derived((at ? [] : MARKED_STATES).flatMap(devicesIn));
   const documents = $derived(query.result?.pages.flatMap((one) => one.documents) ?? []);
   const isTimed = $derived(hasDeviceTime(documents));
   const whose = $derived(isTimed ? `by the ${clock ?? 'device'}'s time` : '');
-  const units = $derived(
-    unitsOf(
-      documents,
-      clock,
-      new Set(silent?.flatMap(({ endpoint_id, node_id }) => [endpoint_id, node_id ?? endpoint_id])),
-    ),
-  );
+  const units = $derived(unitsOf(documents, clock, marked));
 
   const erasures = $derived(query.result?.erasures);
   const tails = $derived.by(() => {
@@ -123,6 +115,17 @@
   let stacked = $state.raw<Set<string>>();
   let list = $state<HTMLElement>();
   const listed = $derived(stacked ? units.filter(({ key }) => stacked?.has(key)) : units);
+
+  /** Finding the documents of devices is an audited scan, so it waits until there is such a device. */
+  function devicesIn(state: string): Schemas['DevicePresenceView'][] {
+    const list = (limit: number, units?: true) =>
+      read('/orgs/{org_id}/formations/{app_id}/devices', formation, {
+        filter: `state:${state}`,
+        limit,
+        units,
+      }).data ?? [];
+    return list(1).length ? list(PAGE.limit, true) : [];
+  }
 
   function listOnly(members: Unit[]) {
     stacked = new Set(members.map(({ key }) => key));
@@ -211,11 +214,11 @@
       numeric={['Latitude', 'Longitude', 'Changed']}
       empty="No document has coordinates. The map looks for fields such as lat and lon or latitude and longitude, and for GeoJSON points. A collection policy can name other fields."
     >
-      {#snippet cells({ key, label, position, time, deviceTime, isSilent })}
+      {#snippet cells({ key, label, position, time, deviceTime, state })}
         <td><a href={hrefOf(key)} aria-current={key === document_id || undefined}><Name text={key} /></a></td>
         <td>
           {#if label !== key}<Name text={label} />{/if}
-          {#if isSilent}<State tone="warn" text="silent" />{/if}
+          {#if state}<State tone={state === 'silent' ? 'warn' : 'off'} text={state} />{/if}
           <ClockFault time={deviceTime} isExpected={isTimed} />
         </td>
         <td>{position.latitude.toFixed(5)}</td>

@@ -50,22 +50,21 @@
   );
   const total = $derived((count ?? source).pages?.[0].total);
 
-  // Sorting changes the first page, but must not change the columns.
-  let derivedFor: { conditions?: string; paths: string[] } = { paths: [] };
+  // Sorting changes the first page, but must not change the columns. A reload does, because it may follow an erasure.
+  let shown: { conditions?: string; url?: string; first?: object; paths: string[] } = { paths: [] };
   const paths = $derived.by(() => {
     if (query.fields) return [...new Set(query.fields.split(/\s*,\s*/).filter(Boolean))];
-    const [first, key] = [
-      source.pages?.find(({ documents }) => documents.length),
-      JSON.stringify(conditions),
-    ];
-    if (first && derivedFor.conditions !== key) {
-      const contents = first.documents.map(({ content }) => content);
-      derivedFor = {
-        conditions: key,
-        paths: deriveColumns(contents, `${query.filter} ${query.sort.replace(/^-/, '')}`),
-      };
-    }
-    return derivedFor.paths;
+    const first = source.pages?.find(({ documents }) => documents.length) ?? source.pages?.at(0);
+    if (!first) return shown.paths;
+    const key = JSON.stringify(conditions);
+    const isReloaded = shown.url === source.url && shown.first !== first;
+    const contents = first.documents.map(({ content }) => content);
+    const paths =
+      shown.conditions !== key || isReloaded
+        ? deriveColumns(contents, `${query.filter} ${query.sort.replace(/^-/, '')}`)
+        : shown.paths;
+    shown = { conditions: key, url: source.url, first, paths };
+    return paths;
   });
   const titles = $derived(
     paths.map((path) => (Object.hasOwn(OWN_COLUMNS, path) ? `“${path}”` : withMarks(path))),

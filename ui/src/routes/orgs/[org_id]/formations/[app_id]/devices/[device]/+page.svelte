@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { read } from '#lib/api/cache.ts';
+  import { invalidateWhere, read } from '#lib/api/cache.ts';
   import { connection } from '#lib/api/connection.svelte.ts';
   import { urlOf } from '#lib/api/routes.ts';
   import { session } from '#lib/api/session.svelte.ts';
@@ -19,6 +19,7 @@
   import UnitPanel from '#lib/devices/UnitPanel.svelte';
   import { certificatePage, certificateState } from '#lib/devices/certificates.ts';
   import { editLabels, removeDevice } from '#lib/devices/labels.ts';
+  import { hasConnection } from '#lib/devices/paths.ts';
   import {
     deviceName,
     expectDevice,
@@ -39,6 +40,8 @@
   import { TIME_UNITS, amount, byteSize, counted, exactQuantity } from '#lib/text/units.ts';
 
   const DOCUMENTS_PER_PAGE = 20;
+  /** Each query is a scan, so it doesn't follow every change. */
+  const DOCUMENTS_POLL_MS = 10_000;
 
   let { params } = $props();
   const { source, unitProblem } = $derived(
@@ -57,6 +60,11 @@
     return node_id && isCertified
       ? read('/orgs/{org_id}/formations/{app_id}/certificates/{node_id}', { org_id, app_id, node_id }).data
       : undefined;
+  });
+
+  $effect(() => {
+    const timer = setInterval(() => invalidateWhere((path) => path.endsWith('/query')), DOCUMENTS_POLL_MS);
+    return () => clearInterval(timer);
   });
 </script>
 
@@ -99,7 +107,7 @@
         <dd><Time at={device.since} absent="–" /></dd>
         <dt>Last contact</dt>
         <dd>
-          <LastContact isConnected={device.state === 'connected'} at={device.last_contact} />
+          <LastContact isConnected={hasConnection(device)} at={device.last_contact} />
         </dd>
         <dt>Contact interval</dt>
         <dd>
