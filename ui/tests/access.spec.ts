@@ -241,6 +241,9 @@ test('the two-person rule blocks an action until a second person approves it', a
   await user.click('Cancel');
   await user.act('Grant…', { Name: "o'neil", Role: 'org-admin' });
   await user.actByCommand(site, user.field('Reason'), { Reason: 'new colleague' });
+  await user.click('Grant…');
+  await expect(user.field('Name')).toHaveValue("o'neil");
+  await user.click('Cancel');
   await user.jump(`/orgs/${org}/approvals`);
   await expect(user.row('new colleague')).toContainText(`grant org-admin in ${org} to the user "o'neil"`);
   await user.click('Withdraw');

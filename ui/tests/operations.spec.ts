@@ -126,6 +126,12 @@ test('tell me when something breaks', async ({ user, spare, page }) => {
   await expect.poll(() => messages.join()).toContain('"formation_lost"');
   await expect(user.row('ops')).toContainText('last notification delivered');
 
+  await user.click('New notifier');
+  await user.fillAll({ Name: 'OPS', 'Webhook URL': webhook });
+  await user.click('Create');
+  await user.sees('A notifier named OPS already exists.');
+  await user.click('Cancel');
+
   // An edit keeps the URL.
   await user.act('Edit…', { Format: 'Slack or Mattermost', Heartbeat: '1 s' });
   await expect.poll(() => messages.at(-1)).toContain('"text"');

@@ -30,6 +30,9 @@ test('with a node down and without a quorum, every page says what it does not kn
     );
   }
 
+  await turnTo(page, `/cluster/members/${first.name}`);
+  await expect(user.button('Make leader')).toHaveAttribute('aria-disabled', 'true');
+
   await spare.kill((node) => node === second);
   await user.sees('The cluster has no quorum.');
   await eventually(async () => expect((await spare.api('GET', '/health')).leaderless).toBe(true));

@@ -1,7 +1,12 @@
 //! A revoked device stays out, or the operator hears why it doesn't.
 
+use axum::Router;
+use axum::extract::Request;
+use axum::http::StatusCode;
 use serde_json::{Value, json};
+use tokio::net::TcpListener;
 
+use crate::support::api::Api;
 use crate::support::now_ms;
 use crate::support::site::{Site, run};
 
@@ -64,5 +69,45 @@ fn a_revoked_device_cannot_enroll_again_with_its_token() {
             notes.contains("--policy controlled") && notes.contains("--mesh-access certified"),
             "{notes}"
         );
+    });
+}
+
+/// Starts a proxy that fails every preview and forwards all other requests, and returns its URL.
+async fn without_previews(api: Api) -> String {
+    let forward = move |request: Request| respond(api.clone(), request);
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, Router::new().fallback(forward)).into_future());
+    url
+}
+
+async fn respond(api: Api, request: Request) -> (StatusCode, String) {
+    let (parts, body) = request.into_parts();
+    let path = parts.uri.to_string();
+    if path.contains("affected-devices") || path.contains("dry_run") {
+        let problem = json!({"status": 500, "code": "internal", "detail": "no preview"});
+        return (StatusCode::INTERNAL_SERVER_ERROR, problem.to_string());
+    }
+    let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+    let body = serde_json::from_slice::<Value>(&body).ok();
+    let response = api.send(parts.method, &path, body.as_ref(), &[]).await.unwrap();
+    (StatusCode::from_u16(response.status).unwrap(), response.body)
+}
+
+#[test]
+fn a_failed_preview_prevents_neither_a_revocation_nor_a_deletion() {
+    run(async || {
+        let site = Site::start(1, Vec::new()).await;
+        site.json("certificate certify lost --formation field");
+        site.json("sink create --name out --file out");
+        let url = without_previews(site.cluster.any()).await;
+        for command in
+            ["certificate revoke lost --formation field --reason lost", "sink delete out"]
+        {
+            let printed = site.cli(&format!("{command} --org acme --url {url}")).failed(0);
+            assert!(printed.contains("warning: could not"), "{printed}");
+        }
+        assert_eq!(site.json("certificate get lost --formation field")["revoked"], true);
+        assert_eq!(site.json("sink list"), json!([]));
     });
 }
