@@ -123,3 +123,5 @@ pub(crate) const SECURITY_SETTINGS_FROM: u16 = 11;
 pub const SAFE_DEFAULTS_FROM: u16 = 12;
 /// The cluster version since which a sink can publish to MQTT.
 pub const MQTT_FROM: u16 = 12;
+/// The cluster version since which the late report of an earlier connection doesn't end a device's retirement.
+pub(crate) const LASTING_RETIREMENT_FROM: u16 = 12;

@@ -15,6 +15,7 @@ use crate::record::{
 };
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::LASTING_RETIREMENT_FROM;
 use crate::{keys, query};
 
 pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangePresence) -> Decided {
@@ -107,9 +108,10 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportPresence) -> De
                 None => work.rows.delete(Space::Peer, key)?,
             }
         } else if state != before.state {
-            // A device that was retired while it was connected stays retired when it disconnects.
-            let has_returned = state == Some(PresenceState::Connected)
-                || before.state == Some(PresenceState::Retired);
+            // Reports lag, so a connection may be older than the retirement until that has itself been reported.
+            let has_returned = before.state == Some(PresenceState::Retired)
+                || (state == Some(PresenceState::Connected)
+                    && !work.has_version(LASTING_RETIREMENT_FROM)?);
             let after = DevicePresence {
                 state,
                 since: work.entry.now,

@@ -41,6 +41,7 @@ mod relocation;
 mod repairs;
 mod requests;
 mod restore;
+mod retirement;
 mod row_kinds;
 mod samples;
 mod sealing;

@@ -359,3 +359,34 @@ async fn only_a_certificate_that_has_expired_is_the_reason_for_a_silence() {
         ["expiring silent certificate_expired", "lasting silent contact_overdue"]
     );
 }
+
+/// The monitor may look at any moment of a visit, or at none, and the device may be retired at any of them.
+#[tokio::test]
+async fn only_a_later_visit_ends_a_retirement() {
+    const LATER_MS: u64 = 20_000;
+    for (looks, retired_at) in (0..8).flat_map(|looks| (0..3).map(move |at| (looks, at))) {
+        let mut site = Site::start().await;
+        let key = site.key("unit").await;
+        site.certify("unit", key, 0).await;
+        for moment in 0..3 {
+            match moment {
+                0 => site.connect(key),
+                1 => site.record(key, None, 0),
+                _ => site.clock.advance(1000),
+            }
+            if moment == retired_at {
+                let mut update = PresenceUpdate::default();
+                update.retired = Some(true);
+                site.service.devices.update_device(&call(), IDS, "unit", update).await.unwrap();
+            }
+            if looks & (1 << moment) != 0 {
+                site.advance(0).await;
+            }
+        }
+        site.advance(LATER_MS).await;
+        assert_eq!(site.states().await, ["unit retired"], "{looks:03b}, {retired_at}");
+        site.visit(key, 1000).await;
+        site.advance(LATER_MS).await;
+        assert_eq!(site.states().await, ["unit disconnected"], "{looks:03b}, {retired_at}");
+    }
+}
