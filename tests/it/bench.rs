@@ -266,4 +266,6 @@ fn a_quick_benchmark_of_delivery_measures_every_kind_of_sink() {
             assert!(row[figure].as_f64().is_some_and(|figure| figure > 0.0), "{row}");
         }
     }
+    let library = rows.iter().find(|row| row["name"] == "delivery/mqtt-library");
+    assert!(library.is_some_and(|row| row["theirs"].as_f64() > Some(0.0)), "{rows:?}");
 }

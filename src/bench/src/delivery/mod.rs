@@ -8,6 +8,8 @@
 
 #[cfg(feature = "kafka")]
 mod connect;
+#[cfg(feature = "mqtt")]
+mod mqtt;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -90,9 +92,18 @@ async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result
         for _ in 0..rounds {
             values.push(connect::measure(libraries, brokers, &file, count, directory).await?);
         }
-        let theirs = median(&values).unwrap_or(f64::NAN);
-        write(&format!("{name:<26} {theirs:>8.0} events/s\n"))?;
-        rows.push(json!({ "name": name, "unit": "events/s", "theirs": theirs, "values": values }));
+        rows.push(comparison(name, &values)?);
+    }
+    #[cfg(feature = "mqtt")]
+    if let Some(url) = &arguments.servers.mqtt
+        && let name = "delivery/mqtt-library"
+        && arguments.wants(name)
+    {
+        let mut values = Vec::new();
+        for _ in 0..rounds {
+            values.push(mqtt::measure(url, &file).await?);
+        }
+        rows.push(comparison(name, &values)?);
     }
     Ok(rows)
 }
@@ -124,6 +135,14 @@ fn row(name: &str, rounds: &[[f64; 4]]) -> anyhow::Result<Value> {
         "name": name, "unit": "events/s", "ours": ours, "theirs": ceiling, "ratio": ratio,
         "cpu_seconds_per_million": cpu, "live_p99_ms": p99, "values": { "ours": column(0), "theirs": column(1) },
     }))
+}
+
+/// Like [`row`], for another program's rates.
+#[cfg(any(feature = "kafka", feature = "mqtt"))]
+fn comparison(name: &str, rates: &[f64]) -> anyhow::Result<Value> {
+    let theirs = median(rates).unwrap_or(f64::NAN);
+    write(&format!("{name:<26} {theirs:>8.0} events/s\n"))?;
+    Ok(json!({ "name": name, "unit": "events/s", "theirs": theirs, "values": rates }))
 }
 
 /// The three gateway nodes.

@@ -234,6 +234,17 @@ pub(super) const SECTIONS: &[Section] = &[
         }],
     },
     Section {
+        name: "mqtt",
+        tables: &[Table {
+            subject: "Sink",
+            columns: DELIVERY_COLUMNS,
+            lines: &[
+                ("MQTT", "delivery/mqtt"),
+                ("The library without batches, for comparison", "delivery/mqtt-library"),
+            ],
+        }],
+    },
+    Section {
         name: "postgres",
         tables: &[Table {
             subject: "Sink",

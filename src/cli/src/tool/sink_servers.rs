@@ -21,7 +21,7 @@ pub struct SinkServers {
     pub postgres: Option<String>,
     /// Deliver to this MQTT broker, mqtt://host:port
     #[arg(long, value_name = "URL")]
-    mqtt: Option<String>,
+    pub mqtt: Option<String>,
 }
 
 impl SinkServers {
