@@ -12,7 +12,7 @@ use crate::support::make::{self, app, org};
 fn stays_retired(version: u16, reports: &[PresenceState]) -> bool {
     let mut cluster = Cluster::with_acme_at(version);
     let peer = make::peer(0, cluster.now);
-    let key = PublicKey::from_hex(&peer.peer_id).unwrap();
+    let key = PublicKey::from_hex(&peer.peer_id).expect("the ID is hexadecimal");
     let formation = || (org("acme"), app("alpha"));
     cluster.done(make::remember(cluster.fence(), "acme", "alpha", vec![peer]));
     let retire = ChangePresence::new(formation(), Some(key), vec![PresenceChange::Retire(true)]);
@@ -23,7 +23,7 @@ fn stays_retired(version: u16, reports: &[PresenceState]) -> bool {
         cluster.done(Command::ReportPresence(report));
     }
     let (org, app) = formation();
-    query::device_presence(&cluster.rows, (&org, &app), &key).unwrap().is_retired
+    query::device_presence(&cluster.rows, (&org, &app), &key).expect("readable").is_retired
 }
 
 #[test]
