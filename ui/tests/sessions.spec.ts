@@ -62,6 +62,35 @@ test('an ended session shows no content, and sends nothing until the next sign-i
   expect(`${requests[0].method()} ${requests[0].url()}`).toBe(`POST ${spare.url}/session`);
 });
 
+test('an ended session hides a new secret and an open form until the next sign-in', async ({
+  user,
+  spare,
+  page,
+}) => {
+  const endAndSignIn = async () => {
+    const [{ session_id }] = await spare.api('GET', '/access/sessions');
+    await spare.api('DELETE', `/access/sessions/${session_id}`);
+    await user.sees('Your session has ended');
+    expect((await page.locator('body').innerText()).trim()).toBe((await user.dialog.innerText()).trim());
+    await user.fill('Admin token or API token', spare.token);
+    await user.click('Sign in');
+    await expect(page.getByText('Your session has ended')).toBeHidden();
+  };
+  await fleetWithPages(spare, HAWK);
+  await user.enter(spare, '/access/tokens');
+  await user.click('New API token');
+  await user.fill('Name', 'kept');
+  await endAndSignIn();
+  await expect(user.field('Name')).toHaveValue('kept');
+  await page.keyboard.press('Escape');
+
+  await user.act('New API token', { Name: 'dashboard', Organization: 'acme' });
+  const secret = await user.dialog.locator('pre').innerText();
+  await endAndSignIn();
+  await expect(user.dialog.locator('pre')).toHaveText(secret);
+  await user.click('I have saved it');
+});
+
 test('every page is left untouched past the idle timeout, with a live fleet', async ({
   user,
   spare,

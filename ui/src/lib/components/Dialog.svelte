@@ -1,12 +1,17 @@
 <!-- @component A modal dialog. Without `onclose`, only its own buttons close it. -->
 <script lang="ts">
   import type { Snippet } from 'svelte';
+  import { connection } from '#lib/api/connection.svelte.ts';
   import { withMarks } from '#lib/text/names.ts';
 
-  let { title, onclose, children }: { title: string; onclose?: () => void; children: Snippet } = $props();
+  type Props = { title: string; isSignIn?: boolean; onclose?: () => void; children: Snippet };
+  let { title, isSignIn = false, onclose, children }: Props = $props();
   const id = $props.id();
+  // It keeps its content until the next sign-in, which an open dialog could block.
+  const isPutAway = $derived(connection.ended && !isSignIn);
 
   function show(dialog: HTMLDialogElement) {
+    if (isPutAway) return dialog.close();
     const opener = document.activeElement as HTMLElement | null;
     dialog.showModal();
     return () => queueMicrotask(() => opener?.focus({ preventScroll: true }));
@@ -21,7 +26,7 @@
     event.preventDefault();
     onclose?.();
   }}
-  onclose={({ currentTarget }) => currentTarget.isConnected && currentTarget.showModal()}
+  onclose={({ currentTarget }) => currentTarget.isConnected && !isPutAway && currentTarget.showModal()}
 >
   <div class="stack">
     <h2 {id}>{withMarks(title)}</h2>

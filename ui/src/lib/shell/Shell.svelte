@@ -70,56 +70,52 @@
   </title>
 </svelte:head>
 
-<a class="skip button" href="#content">Skip to content</a>
-<Menu {needed} />
-<header>
-  <nav class="grow" aria-label="Breadcrumbs">
-    {#each crumbs as { title, href } (href)}<a class="clip" {href}><Name text={title} /></a>{/each}
-  </nav>
-  <button class="jump" aria-label="Jump to… Ctrl K" onclick={() => (palette = true)}>
-    <Icon name="search" />
-    <span class="grow wide-only">Jump to…</span>
-    <kbd class="wide-only">Ctrl K</kbd>
-  </button>
-  <button
-    aria-label="{motion}: {connection.paused ? 'resume' : 'pause'} updates"
-    title={connection.polling
-      ? 'The update stream is not arriving; a proxy may be buffering it. Polling every 5 s instead.'
-      : 'Pause or resume updates (p)'}
-    onclick={togglePause}
-  >
-    <Icon name={connection.paused ? 'play' : 'pause'} />
-    <span class={{ 'wide-only': motion === 'Live' }}>{motion}</span>
-  </button>
-  <button title="Switch between your time zone and UTC (u)" onclick={switchZone}>{zoneName()}</button>
-  <a class="button" href={to`/session`} aria-label="Your session: {session.current?.name}">
-    <Icon name="person" />
-    <span class="who clip wide-only">{session.current?.name}</span>
-  </a>
-</header>
-<!-- After the session has ended, the page keeps its input, but no longer learns of erasures. -->
-<main
-  id="content"
-  class="stack"
-  tabindex="-1"
-  aria-busy={acts.settling > 0}
-  style:display={connection.ended ? 'none' : undefined}
->
-  <Strips />
-  <!-- Recreate the components for each object, so that the previous one's data never shows during loading. -->
-  {#key [page.params.org_id, page.params.app_id, page.params.sink_id, page.params.node_id, page.params.device].join('/')}
-    <svelte:boundary onerror={(error) => console.error(error)}>
-      {@render children()}
-      {#snippet failed(error)}
-        <Failure problem={Problem.from(error)} retry={() => location.reload()} />
-      {/snippet}
-    </svelte:boundary>
-  {/key}
-</main>
-<ActHost />
-{#if palette && !connection.ended}<Palette onclose={() => (palette = false)} />{/if}
+<!-- After the session has ended, the page keeps its input, but nobody may be watching it, and it no longer learns of erasures. -->
+<div style:display={connection.ended ? 'none' : 'contents'}>
+  <a class="skip button" href="#content">Skip to content</a>
+  <Menu {needed} />
+  <header>
+    <nav class="grow" aria-label="Breadcrumbs">
+      {#each crumbs as { title, href } (href)}<a class="clip" {href}><Name text={title} /></a>{/each}
+    </nav>
+    <button class="jump" aria-label="Jump to… Ctrl K" onclick={() => (palette = true)}>
+      <Icon name="search" />
+      <span class="grow wide-only">Jump to…</span>
+      <kbd class="wide-only">Ctrl K</kbd>
+    </button>
+    <button
+      aria-label="{motion}: {connection.paused ? 'resume' : 'pause'} updates"
+      title={connection.polling
+        ? 'The update stream is not arriving; a proxy may be buffering it. Polling every 5 s instead.'
+        : 'Pause or resume updates (p)'}
+      onclick={togglePause}
+    >
+      <Icon name={connection.paused ? 'play' : 'pause'} />
+      <span class={{ 'wide-only': motion === 'Live' }}>{motion}</span>
+    </button>
+    <button title="Switch between your time zone and UTC (u)" onclick={switchZone}>{zoneName()}</button>
+    <a class="button" href={to`/session`} aria-label="Your session: {session.current?.name}">
+      <Icon name="person" />
+      <span class="who clip wide-only">{session.current?.name}</span>
+    </a>
+  </header>
+  <main id="content" class="stack" tabindex="-1" aria-busy={acts.settling > 0}>
+    <Strips />
+    <!-- Recreate the components for each object, so that the previous one's data never shows during loading. -->
+    {#key [page.params.org_id, page.params.app_id, page.params.sink_id, page.params.node_id, page.params.device].join('/')}
+      <svelte:boundary onerror={(error) => console.error(error)}>
+        {@render children()}
+        {#snippet failed(error)}
+          <Failure problem={Problem.from(error)} retry={() => location.reload()} />
+        {/snippet}
+      </svelte:boundary>
+    {/key}
+  </main>
+  <ActHost />
+  {#if palette && !connection.ended}<Palette onclose={() => (palette = false)} />{/if}
+</div>
 {#if connection.ended}
-  <Dialog title="Your session has ended">
+  <Dialog title="Your session has ended" isSignIn>
     <p>Sign in again to continue where you left off.</p>
     <SignIn />
   </Dialog>
