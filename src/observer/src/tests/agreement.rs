@@ -9,7 +9,7 @@ use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
 
 use super::fleet::Fleet;
-use super::random::Below as _;
+use super::random::{Below as _, seeds};
 use crate::document::aging::Aging;
 use crate::observation::versions::Transport;
 
@@ -202,7 +202,7 @@ fn step(fleet: &mut Fleet, write: Write, random: &mut SplitMix64, time: u64) {
 
 #[test]
 fn what_the_connected_devices_agree_on_is_shown_or_reported_unless_it_is_older() {
-    for seed in 0..SEEDS {
+    for seed in seeds(SEEDS) {
         for (kind, (mut fleet, write)) in fleets().enumerate() {
             println!("seed {seed}, fleet {kind}");
             let mut random = SplitMix64::seed_from_u64(seed);
@@ -228,7 +228,7 @@ fn what_the_connected_devices_agree_on_is_shown_or_reported_unless_it_is_older()
 
 #[test]
 fn old_tombstone_never_silently_hides_a_later_version_that_the_connected_devices_agree_on() {
-    for seed in 0..2 * SEEDS {
+    for seed in seeds(2 * SEEDS) {
         for (kind, (mut fleet, write)) in fleets().enumerate() {
             println!("seed {seed}, fleet {kind}");
             let mut random = SplitMix64::seed_from_u64(seed);

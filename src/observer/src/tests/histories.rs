@@ -5,7 +5,7 @@ use rand_xoshiro::rand_core::SeedableRng as _;
 use serde_json::{Value, json};
 
 use super::fleet::Fleet;
-use super::random::Below as _;
+use super::random::{Below as _, seeds};
 use crate::document::aging::Aging;
 use crate::observation::versions::Transport;
 
@@ -185,7 +185,7 @@ fn run(fleet: &mut Fleet, random: &mut SplitMix64, writers: u64, merges: bool) {
 
 #[test]
 fn document_equals_what_the_devices_agree_on_or_is_diverged() {
-    for seed in 0..SEEDS {
+    for seed in seeds(SEEDS) {
         for mut fleet in fleets(3) {
             println!("seed {seed}");
             let mut random = SplitMix64::seed_from_u64(seed);
@@ -206,7 +206,7 @@ fn document_equals_what_the_devices_agree_on_or_is_diverged() {
 
 #[test]
 fn lagging_relays_never_silently_hide_the_last_write_of_a_single_writer() {
-    for seed in 0..SEEDS {
+    for seed in seeds(SEEDS) {
         for mut fleet in fleets(3) {
             println!("seed {seed}");
             run(&mut fleet, &mut SplitMix64::seed_from_u64(seed), 1, false);

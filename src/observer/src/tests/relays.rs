@@ -8,7 +8,7 @@ use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
 
 use super::fleet::Fleet;
-use super::random::Below as _;
+use super::random::{Below as _, seeds};
 use crate::document::aging::Aging;
 use crate::observation::versions::{DECISION_DELAY, Transport};
 
@@ -314,7 +314,7 @@ fn step(fleet: &mut Fleet, random: &mut SplitMix64, time: u64, has_field: bool) 
 
 #[test]
 fn version_field_keeps_a_document_from_ever_going_back() {
-    for seed in 0..SEEDS {
+    for seed in seeds(SEEDS) {
         println!("seed {seed}");
         let mut fleet = fleet(true);
         let mut random = SplitMix64::seed_from_u64(seed);
@@ -343,7 +343,7 @@ fn version_field_keeps_a_document_from_ever_going_back() {
 
 #[test]
 fn without_a_version_field_the_writers_state_is_shown_or_the_document_is_diverged() {
-    for seed in 0..SEEDS {
+    for seed in seeds(SEEDS) {
         println!("seed {seed}");
         let mut fleet = fleet(false);
         let mut random = SplitMix64::seed_from_u64(seed);

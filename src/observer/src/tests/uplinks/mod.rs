@@ -2,7 +2,7 @@
 
 mod mesh;
 
-use super::random::Below as _;
+use super::random::{Below as _, seeds};
 use crate::observation::versions::{DECISION_DELAY, Transport};
 use mesh::{Mesh, WRITER};
 
@@ -12,7 +12,7 @@ const STEPS: usize = 60;
 
 fn meshes() -> impl Iterator<Item = Mesh> {
     let transports = [Transport::Snapshot, Transport::Sync];
-    (0..SEEDS).flat_map(move |seed| transports.into_iter().map(move |one| Mesh::new(seed, one)))
+    seeds(SEEDS).flat_map(move |seed| transports.into_iter().map(move |one| Mesh::new(seed, one)))
 }
 
 /// Gives every relay an uplink, and in half of the meshes the writer too.
